@@ -71,6 +71,9 @@ type NetBackend struct {
 	Packets  uint64       `json:"packets"`
 	Bytes    uint64       `json:"bytes"`
 	NewFlows uint64       `json:"newFlows"`
+	// Handshakes counts completed TCP handshakes, and HandshakeTime is the sum of their durations.
+	Handshakes    uint64        `json:"handshakes,omitempty"`
+	HandshakeTime time.Duration `json:"handshakeTime,omitempty"`
 }
 
 // NetDrops are a node's dropped packets since the start of its data plane.

@@ -75,6 +75,7 @@ var rules = map[string]rule{
 	"pkg/wireguard":  {ours: []string{"pkg/api"}, outside: []string{"golang.zx2c4.com/wireguard/wgctrl", "github.com/vishvananda/netlink"}},
 	"pkg/signer":     {ours: []string{"pkg/api"}},
 	"pkg/sysctl":     {},
+	"pkg/usage":      {ours: []string{"pkg/api"}},
 	"pkg/rpc":        {ours: []string{"pkg/api", "pkg/pki"}, outside: []string{"connectrpc.com/connect"}},
 
 	// The daemon's end of the front door's socket, and the messages on it.

@@ -1,0 +1,95 @@
+package api
+
+import "time"
+
+// Usage is the load of a task, a service or a node. Rates are averages between two samples.
+type Usage struct {
+	CPU    float64 `json:"cpu"`    // in cores: 1 is one busy core
+	Memory int64   `json:"memory"` // bytes, without the file cache that the kernel can drop
+	// Connections are open, through published ports and virtual IPs. NewConnections are per second.
+	Connections    int     `json:"connections"`
+	NewConnections float64 `json:"newConnections"`
+	// Handshake is the mean duration of the TCP handshakes; 0: there was none.
+	Handshake time.Duration `json:"handshake,omitempty"`
+}
+
+// DiskUsage is the space on the file system of a directory.
+type DiskUsage struct {
+	Path string `json:"path"`
+	Size int64  `json:"size"` // bytes
+	Free int64  `json:"free"` // bytes that a process without root can still write
+}
+
+// UsageRequest asks for the present load of the cluster. Nodes and services are always included.
+type UsageRequest struct {
+	Tasks bool `json:"tasks,omitempty"` // include each running task
+}
+
+// ClusterUsage is the latest sample of the called manager. The lists are sorted by name.
+type ClusterUsage struct {
+	At       time.Time      `json:"at"` // by the manager's clock
+	Nodes    []NodeUsage    `json:"nodes"`
+	Services []ServiceUsage `json:"services"`
+	Tasks    []TaskUsage    `json:"tasks,omitempty"`
+}
+
+// NodeUsage is the load of a whole machine, including processes that are not tasks. Its
+// connections are those of its tasks.
+type NodeUsage struct {
+	ID   NodeID `json:"id"`
+	Name string `json:"name"`
+	Usage
+	CPUs        int         `json:"cpus"`
+	MemoryTotal int64       `json:"memoryTotal"`
+	Disks       []DiskUsage `json:"disks,omitempty"` // with the data of orch and of the Docker Engine
+	Error       string      `json:"error,omitempty"` // why the node has no figures
+}
+
+// ServiceUsage is the load of a service's tasks together.
+type ServiceUsage struct {
+	ID   ServiceID `json:"id"`
+	Name string    `json:"name"`
+	Usage
+}
+
+// TaskUsage is the load of a running task.
+type TaskUsage struct {
+	ID      TaskID `json:"id"`
+	Name    string `json:"name"`
+	Service string `json:"service"`
+	Node    string `json:"node"` // hostname
+	Usage
+	MemoryLimit int64 `json:"memoryLimit,omitempty"` // 0: none
+}
+
+// HistoryRequest asks for the past load of nodes or services. The called manager answers from its
+// own files, also for nodes that are down.
+type HistoryRequest struct {
+	Kind  Kind          `json:"kind"`            // KindNode or KindService
+	Names []string      `json:"names,omitempty"` // hostnames, or full names of services; none: all
+	Span  time.Duration `json:"span"`            // back from now; at most MaxHistory
+}
+
+// MaxHistory is how long managers keep the load of nodes and services.
+const MaxHistory = 7 * 24 * time.Hour
+
+// History is the past load in equal steps.
+type History struct {
+	Step   time.Duration `json:"step"`
+	Series []Series      `json:"series"` // sorted by name
+}
+
+// Series is the past load of a node or a service, oldest first. Steps without a sample have no
+// point.
+type Series struct {
+	Name   string  `json:"name"`
+	Points []Point `json:"points"`
+}
+
+// Point is the mean load during a step.
+type Point struct {
+	At time.Time `json:"at"` // the start of the step
+	Usage
+	Disk  float64 `json:"disk,omitempty"`  // of a node: used share of its fullest disk, 0 to 1
+	Tasks float64 `json:"tasks,omitempty"` // running
+}
