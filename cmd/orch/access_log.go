@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/plain"
 )
 
 // accessFlags select the front door's log of a service's requests, and say how to print it.
@@ -48,7 +49,7 @@ func (a *accessFlags) printer(cmd *cobra.Command) (func(line []byte) string, err
 		if err := t.Execute(&out, byName(reflect.ValueOf(r))); err != nil {
 			return fmt.Sprintf("--format: %v (--format json shows the names)", err)
 		}
-		return visible(out.String())
+		return plain.Visible(out.String())
 	}), nil
 }
 
@@ -57,7 +58,7 @@ func ofRequest(text func(*api.DoorRequest) string) func([]byte) string {
 	return func(line []byte) string {
 		r := new(api.DoorRequest)
 		if json.Unmarshal(line, r) != nil {
-			return visible(string(line))
+			return plain.Visible(string(line))
 		}
 		return text(r)
 	}
@@ -71,6 +72,6 @@ func combined(r *api.DoorRequest) string {
 		}
 		return strconv.Quote(text) // clients choose these texts
 	}
-	return fmt.Sprintf("%s - - [%s] %s %d %d %s %s %s %.3fs", visible(r.Client), r.Time.Local().Format("02/Jan/2006:15:04:05 -0700"),
-		quoted(r.Method+" "+r.Path+" "+r.Protocol), r.Status, r.Bytes, quoted(r.Referer), quoted(r.UserAgent), visible(r.Host), r.Duration)
+	return fmt.Sprintf("%s - - [%s] %s %d %d %s %s %s %.3fs", plain.Visible(r.Client), r.Time.Local().Format("02/Jan/2006:15:04:05 -0700"),
+		quoted(r.Method+" "+r.Path+" "+r.Protocol), r.Status, r.Bytes, quoted(r.Referer), quoted(r.UserAgent), plain.Visible(r.Host), r.Duration)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
@@ -108,10 +109,10 @@ func printPublished(out io.Writer, s *api.ServiceStatus) {
 		}
 	}
 	if s.UpToDate > 0 && len(everywhere) > 0 {
-		fmt.Fprintf(out, "%s answers on every node: %s\n", s.Name, ports(everywhere))
+		fmt.Fprintf(out, "%s answers on every node: %s\n", s.Name, overview.Ports(everywhere))
 	}
 	if s.UpToDate > 0 && len(host) > 0 {
-		fmt.Fprintf(out, "%s answers on its tasks' nodes: %s\n", s.Name, ports(host))
+		fmt.Fprintf(out, "%s answers on its tasks' nodes: %s\n", s.Name, overview.Ports(host))
 	}
 }
 

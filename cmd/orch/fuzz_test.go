@@ -25,7 +25,7 @@ func FuzzTrace(f *testing.F) {
 	f.Add("[2001:db8::1]:1", "[::1]:80/tcp")
 	f.Add("fe80::1%eth0", "10.128.0.2:5432/tcp")
 	f.Fuzz(func(t *testing.T, client, dest string) {
-		req, err := parseTrace(client, dest)
+		req, err := api.ParseTrace(client, dest)
 		if err != nil {
 			return
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/dockerview"
+	"github.com/orch-dev/orch/pkg/overview"
 )
 
 // newInspectAnyCommand returns `orch inspect`, which finds the kind of each object by itself.
@@ -105,7 +106,7 @@ func find(cmd *cobra.Command, finders []finder, d *details, only, ref string) ([
 func taskKind(c *cli) kind[api.TaskEntry] {
 	return kind[api.TaskEntry]{
 		name: "task",
-		key:  func(t *api.TaskEntry) (string, string) { return taskName(t), string(t.ID) },
+		key:  func(t *api.TaskEntry) (string, string) { return overview.TaskName(t), string(t.ID) },
 		get: func(cmd *cobra.Command, names []string) (found []api.TaskEntry, err error) {
 			all, err := tasks(cmd, c, &api.TasksRequest{})
 			if err != nil {
@@ -121,14 +122,14 @@ func taskKind(c *cli) kind[api.TaskEntry] {
 			return found, nil
 		},
 		docker: func(*cobra.Command) func(*api.TaskEntry) any {
-			return func(t *api.TaskEntry) any { return dockerview.Task(t, taskName(t)) }
+			return func(t *api.TaskEntry) any { return dockerview.Task(t, overview.TaskName(t)) }
 		},
 		pretty: func(t *api.TaskEntry) page {
-			p := page{{0, "ID", string(t.ID)}, {0, "Name", taskName(t)}}
+			p := page{{0, "ID", string(t.ID)}, {0, "Name", overview.TaskName(t)}}
 			p.add(0, "Node", t.NodeName)
 			p.add(0, "State", currentState(t))
 			p.add(0, "Desired state", string(t.Desired))
-			p.add(0, "Note", inOneLine(taskNote(t)))
+			p.add(0, "Note", overview.OneLine(overview.TaskNote(t)))
 			p.add(0, "Address", taskAddress(t))
 			p.add(0, "Container ID", t.Status.ContainerID)
 			p.add(0, "Exit code", t.Status.ExitCode)
@@ -146,7 +147,7 @@ func findTask(all []api.TaskEntry, ref string) (*api.TaskEntry, error) {
 	for i := range all {
 		t := &all[i]
 		switch {
-		case string(t.ID) == ref || taskName(t) == ref:
+		case string(t.ID) == ref || overview.TaskName(t) == ref:
 			return t, nil
 		case strings.HasPrefix(string(t.ID), ref):
 			found = append(found, t)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/orch-dev/orch/pkg/lab"
+	"github.com/orch-dev/orch/pkg/overview"
 )
 
 func newLabCommand() *cobra.Command {
@@ -50,7 +51,7 @@ func newLabUpCommand(name *string) *cobra.Command {
 			}
 			o := l.Options()
 			fmt.Fprintf(cmd.OutOrStdout(), "lab %s is up: %s (%s) ready in %.1f s\n\n",
-				o.Name, counted(o.Nodes, "node"), counted(o.Managers, "manager"), time.Since(start).Seconds())
+				o.Name, overview.Counted(o.Nodes, "node"), overview.Counted(o.Managers, "manager"), time.Since(start).Seconds())
 			return printLabs(cmd.OutOrStdout(), []*lab.Lab{l})
 		},
 	}

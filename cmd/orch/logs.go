@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/plain"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
@@ -208,7 +209,7 @@ func (l *lineJoiner) prefix(chunk *api.LogChunk) string {
 	case l.ids && chunk.TaskID != "":
 		name += "." + string(chunk.TaskID)
 	}
-	return visible(name+"@"+chunk.Node) + " | "
+	return plain.Visible(name+"@"+chunk.Node) + " | "
 }
 
 // taskColours are the codes for the names of tasks (SGR): without red, which looks like an error.

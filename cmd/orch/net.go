@@ -4,13 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
 )
 
 func newNetCommand(c *cli) *cobra.Command {
@@ -269,24 +268,10 @@ func newNetDropsCommand(c *cli) *cobra.Command {
 func dropRows(list *api.NetDrops) (rows [][]string) {
 	for _, d := range list.Drops {
 		if d.Packets > 0 {
-			rows = append(rows, []string{d.Reason, fmt.Sprint(d.Packets), fmt.Sprint(d.Bytes), d.Meaning, exampleText(d.Last)})
+			rows = append(rows, []string{d.Reason, fmt.Sprint(d.Packets), fmt.Sprint(d.Bytes), d.Meaning, overview.Dropped(d.Last)})
 		}
 	}
 	return rows
-}
-
-func exampleText(e *api.NetExample) string {
-	if e == nil {
-		return ""
-	}
-	end := func(a netip.AddrPort) string {
-		if a.Port() == 0 {
-			return a.Addr().String()
-		}
-		return a.String()
-	}
-	return fmt.Sprintf("%v ago on %s: %s %s -> %s, %d bytes",
-		max(0, e.Ago).Round(time.Second), e.Device, e.Protocol, end(e.Source), end(e.Destination), e.Length)
 }
 
 var traces = nodeTable[api.NetTraceRequest, api.NetTrace]{
@@ -306,7 +291,7 @@ CLIENT can also be the address of a task; the task's node then has the answer.`,
   orch net trace 10.128.0.5 10.128.0.2:5432`,
 		Args: exactArgs(2, "a client and a port, for example 203.0.113.9:51000 8080"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req, err := parseTrace(args[0], args[1])
+			req, err := api.ParseTrace(args[0], args[1])
 			if err != nil {
 				return err
 			}
@@ -317,35 +302,6 @@ CLIENT can also be the address of a task; the task's node then has the answer.`,
 	l.formatFlag(cmd)
 	s.flags(cmd, true)
 	return cmd
-}
-
-func parseTrace(client, dest string) (*api.NetTraceRequest, error) {
-	req := &api.NetTraceRequest{Protocol: api.TCP}
-	var err error
-	if req.Client, err = netip.ParseAddrPort(client); err != nil {
-		addr, err := netip.ParseAddr(client)
-		if err != nil {
-			return nil, fmt.Errorf("client %q: give ADDRESS or ADDRESS:PORT", client)
-		}
-		req.Client = netip.AddrPortFrom(addr, 0)
-	}
-	port, protocol, ok := strings.Cut(dest, "/")
-	if ok {
-		req.Protocol = api.Protocol(protocol)
-	}
-	if req.Protocol != api.TCP && req.Protocol != api.UDP {
-		return nil, fmt.Errorf("destination %q: the protocol is tcp or udp", dest)
-	}
-	if to, err := netip.ParseAddrPort(port); err == nil {
-		req.Addr, req.Port = to.Addr(), to.Port()
-		return req, nil
-	}
-	n, err := strconv.ParseUint(port, 10, 16)
-	if err != nil || n == 0 {
-		return nil, fmt.Errorf("destination %q: give PORT, PORT/udp or ADDRESS:PORT", dest)
-	}
-	req.Port = uint16(n)
-	return req, nil
 }
 
 func traceRows(t *api.NetTrace) [][]string {

@@ -100,7 +100,7 @@ func TestParseTrace(t *testing.T) {
 		{"203.0.113.9", "0", api.NetTraceRequest{}, "give PORT"},
 		{"203.0.113.9", "80/sctp", api.NetTraceRequest{}, "tcp or udp"},
 	} {
-		got, err := parseTrace(tt.client, tt.dest)
+		got, err := api.ParseTrace(tt.client, tt.dest)
 		if tt.err != "" {
 			if err == nil || !strings.Contains(err.Error(), tt.err) {
 				t.Errorf("%s %s: %v, want %q", tt.client, tt.dest, err, tt.err)

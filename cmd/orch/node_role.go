@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
 )
 
 // newNodeChangeCommand returns a command that applies a change to each node, and then follows
@@ -98,7 +99,7 @@ func newDrainCommand(c *cli) *cobra.Command {
 			var left []string
 			for _, t := range list {
 				if isOnNode(t) {
-					left = append(left, taskName(&t))
+					left = append(left, overview.TaskName(&t))
 				}
 			}
 			if len(left) == 0 {
@@ -114,7 +115,7 @@ func newDrainCommand(c *cli) *cobra.Command {
 // drainProgress names the tasks left on a node. A task without another suitable node stays: after
 // a while, the line says how to find the reason.
 func drainProgress(node string, left []string, waited time.Duration) string {
-	line := fmt.Sprintf("%s: %s left, %s", node, counted(len(left), "task"), oneLine(strings.Join(left, ", "), 60))
+	line := fmt.Sprintf("%s: %s left, %s", node, overview.Counted(len(left), "task"), oneLine(strings.Join(left, ", "), 60))
 	if waited > unplaceablePatience {
 		line += fmt.Sprintf(" (see `orch why %s`)", left[0])
 	}

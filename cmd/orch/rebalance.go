@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
 )
 
 func newRebalanceCommand(c *cli) *cobra.Command {
@@ -69,7 +70,7 @@ func awaitBalance(cmd *cobra.Command, c *cli) error {
 		case len(res.Moves) == 0 && !res.Busy:
 			return "all services are even", true, nil
 		case !res.Busy:
-			return "", false, fmt.Errorf("%s could not move: the replacements did not run (see `orch why %s`)", counted(len(res.Moves), "task"), res.Moves[0].Task)
+			return "", false, fmt.Errorf("%s could not move: the replacements did not run (see `orch why %s`)", overview.Counted(len(res.Moves), "task"), res.Moves[0].Task)
 		}
 		return fmt.Sprintf("%d left to move", len(res.Moves)), false, nil
 	})

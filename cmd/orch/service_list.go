@@ -1,14 +1,13 @@
 package main
 
 import (
-	"fmt"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/dockerview"
+	"github.com/orch-dev/orch/pkg/overview"
 )
 
 func services(cmd *cobra.Command, c *cli, req *api.ServicesRequest) ([]api.ServiceEntry, error) {
@@ -35,26 +34,14 @@ func serviceTable(l *list) table[api.ServiceEntry] {
 			{heading: "ID", field: "ID", value: func(s *api.ServiceEntry) any { return l.shortID(string(s.ID)) }, squeeze: squeeze{leave: 2}},
 			{heading: "NAME", field: "Name", value: func(s *api.ServiceEntry) any { return s.Spec.Name }, squeeze: squeeze{least: 16}},
 			{heading: "MODE", field: "Mode", value: func(s *api.ServiceEntry) any { return string(s.Spec.Mode) }, squeeze: squeeze{leave: 1}},
-			{heading: "REPLICAS", field: "Replicas", value: func(s *api.ServiceEntry) any { return replicas(s.Status) }},
+			{heading: "REPLICAS", field: "Replicas", value: func(s *api.ServiceEntry) any { return overview.Replicas(s.Status) }},
 			{heading: "IMAGE", field: "Image", value: func(s *api.ServiceEntry) any { return s.Spec.Task.Image }, squeeze: squeeze{least: 14, leave: 3}},
-			{heading: "PORTS", field: "Ports", value: func(s *api.ServiceEntry) any { return ports(s.Ports) }, squeeze: squeeze{least: 14, leave: 4, tail: true}},
-			{heading: "NOTE", value: func(s *api.ServiceEntry) any { return inOneLine(s.Status.Reason) }, squeeze: squeeze{least: 20, tail: true}},
+			{heading: "PORTS", field: "Ports", value: func(s *api.ServiceEntry) any { return overview.Ports(s.Ports) }, squeeze: squeeze{least: 14, leave: 4, tail: true}},
+			{heading: "NOTE", value: func(s *api.ServiceEntry) any { return overview.OneLine(s.Status.Reason) }, squeeze: squeeze{least: 20, tail: true}},
 		},
 		id:      func(s *api.ServiceEntry) string { return string(s.ID) },
 		filters: serviceFilters,
 	}
-}
-
-// replicas returns how many of a service's tasks run, and how many have completed.
-func replicas(s api.ServiceStatus) string {
-	if s.Mode.Job() {
-		return fmt.Sprintf("%d/%d (%d/%d completed)", s.Running, s.MaxConcurrent, s.Completed, s.Desired)
-	}
-	text := fmt.Sprintf("%d/%d", s.Running, s.Desired)
-	if s.Completed > 0 { // for example a migration
-		text += fmt.Sprintf(" (%d completed)", s.Completed)
-	}
-	return text
 }
 
 func newServiceInspectCommand(c *cli) *cobra.Command { return newInspectCommand(serviceKind(c)) }
@@ -102,6 +89,3 @@ func newStackListCommand(c *cli) *cobra.Command {
 		return res.Stacks, err
 	})
 }
-
-// inOneLine returns a message without line breaks.
-func inOneLine(message string) string { return strings.Join(strings.Fields(message), " ") }

@@ -8,6 +8,7 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
 )
 
 func prettyService(s *api.ServiceEntry) page {
@@ -18,14 +19,14 @@ func prettyService(s *api.ServiceEntry) page {
 	p.add(0, "Created at", s.CreatedAt)
 	p.add(0, "Updated at", s.UpdatedAt)
 	p.add(0, "Service mode", titled(string(spec.Mode)))
-	p.add(0, "Replicas", replicas(s.Status))
-	p.add(0, "Note", inOneLine(s.Status.Reason))
+	p.add(0, "Replicas", overview.Replicas(s.Status))
+	p.add(0, "Note", overview.OneLine(s.Status.Reason))
 	if u := s.Update; u != nil {
 		p.add(0, "Update status", "")
 		p.add(1, "State", string(u.State))
 		p.add(1, "Started", u.StartedAt)
 		p.add(1, "Completed", u.EndedAt)
-		p.add(1, "Message", inOneLine(u.Message))
+		p.add(1, "Message", overview.OneLine(u.Message))
 	}
 	p.placement(&spec.Placement)
 	p.rules("Update config", spec.Update)
@@ -37,7 +38,7 @@ func prettyService(s *api.ServiceEntry) page {
 	if s.VIP.IsValid() {
 		p.add(0, "Virtual IP", s.VIP)
 	}
-	p.add(0, "Ports", ports(s.Ports))
+	p.add(0, "Ports", overview.Ports(s.Ports))
 	var routes []string
 	for _, r := range spec.HTTP {
 		routes = append(routes, fmt.Sprintf("https://%s%s to port %d", r.Host, r.Path, r.Port))

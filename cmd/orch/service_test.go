@@ -16,6 +16,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
@@ -163,7 +164,7 @@ func TestReplicasOfCompleted(t *testing.T) {
 		"1/2":               {Desired: 2, Running: 1},
 		"0/1 (1 completed)": {Desired: 1, Completed: 1},
 	} {
-		if got := replicas(s); got != want {
+		if got := overview.Replicas(s); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/dockerview"
+	"github.com/orch-dev/orch/pkg/overview"
 )
 
 func tasks(cmd *cobra.Command, c *cli, req *api.TasksRequest) ([]api.TaskEntry, error) {
@@ -96,7 +97,7 @@ func taskTable(l *list, ids bool) table[api.TaskEntry] {
 	}
 	slot := ""
 	indentedName := func(t *api.TaskEntry) any {
-		name := taskName(shown(t))
+		name := overview.TaskName(shown(t))
 		if name == slot {
 			return " \\_ " + name
 		}
@@ -106,7 +107,7 @@ func taskTable(l *list, ids bool) table[api.TaskEntry] {
 	return table[api.TaskEntry]{
 		columns: []column[api.TaskEntry]{
 			{heading: "ID", field: "ID", value: func(t *api.TaskEntry) any { return l.shortID(string(t.ID)) }, squeeze: squeeze{leave: 4}},
-			{heading: "NAME", field: "Name", value: func(t *api.TaskEntry) any { return taskName(shown(t)) }, cell: indentedName, squeeze: squeeze{least: 16}},
+			{heading: "NAME", field: "Name", value: func(t *api.TaskEntry) any { return overview.TaskName(shown(t)) }, cell: indentedName, squeeze: squeeze{least: 16}},
 			{heading: "IMAGE", field: "Image", value: func(t *api.TaskEntry) any { return t.Spec.Image }, squeeze: squeeze{least: 14, leave: 3}},
 			{heading: "NODE", field: "Node", value: func(t *api.TaskEntry) any { return shown(t).NodeName }, squeeze: squeeze{least: 8, tail: true}},
 			{heading: "ADDRESS", value: func(t *api.TaskEntry) any { return taskAddress(t) }, squeeze: squeeze{leave: 2}},
@@ -114,22 +115,15 @@ func taskTable(l *list, ids bool) table[api.TaskEntry] {
 			{heading: "STATE", value: func(t *api.TaskEntry) any {
 				return strings.TrimSpace(string(t.Status.State) + " " + age(t.Status.At))
 			}},
-			{heading: "NOTE", value: func(t *api.TaskEntry) any { return inOneLine(taskNote(t)) }, squeeze: squeeze{least: 24, tail: true}},
+			{heading: "NOTE", value: func(t *api.TaskEntry) any { return overview.OneLine(overview.TaskNote(t)) }, squeeze: squeeze{least: 24, tail: true}},
 			{heading: "DESIRED STATE", field: "DesiredState", value: func(t *api.TaskEntry) any { return titled(string(dockerview.DesiredState(&t.Task))) }, hidden: true},
 			{heading: "CURRENT STATE", field: "CurrentState", value: currentState, hidden: true},
-			{heading: "ERROR", field: "Error", value: func(t *api.TaskEntry) any { return quoted(inOneLine(dockerview.TaskError(&t.Task))) }, hidden: true},
+			{heading: "ERROR", field: "Error", value: func(t *api.TaskEntry) any { return quoted(overview.OneLine(dockerview.TaskError(&t.Task))) }, hidden: true},
 			{heading: "PORTS", field: "Ports", value: func(*api.TaskEntry) any { return "" }, hidden: true},
 		},
 		id:      func(t *api.TaskEntry) string { return string(t.ID) },
 		filters: taskFilters,
 	}
-}
-
-func taskNote(t *api.TaskEntry) string {
-	if t.Status.Message == "" && t.Status.State != api.TaskRunning {
-		return t.Reason
-	}
-	return t.Status.Message
 }
 
 // currentState returns a task's state as Docker words it: "Running 5 minutes ago".
@@ -146,14 +140,6 @@ func quoted(message string) string {
 		return ""
 	}
 	return `"` + message + `"`
-}
-
-// taskName returns SERVICE.SLOT, or SERVICE.NODE for a global service.
-func taskName(t *api.TaskEntry) string {
-	if t.Slot == 0 && t.NodeName != "" {
-		return t.ServiceName + "." + t.NodeName
-	}
-	return t.Name()
 }
 
 func taskAddress(t *api.TaskEntry) string {

@@ -4,12 +4,11 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"regexp"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"golang.org/x/term"
+
+	"github.com/orch-dev/orch/pkg/plain"
 )
 
 // terminal is standard output or standard error. Text from containers, images and compose
@@ -19,7 +18,7 @@ type terminal struct{ file *os.File }
 
 // Write writes text, which must not end within a UTF-8 character.
 func (t terminal) Write(text []byte) (int, error) {
-	if _, err := io.WriteString(t.file, visible(string(text))); err != nil {
+	if _, err := io.WriteString(t.file, plain.Visible(string(text))); err != nil {
 		return 0, err
 	}
 	return len(text), nil
@@ -75,51 +74,21 @@ func showLine(out io.Writer, line string, last bool) {
 
 // cut shortens a line to a terminal's width: a wrapped line could not be overwritten whole.
 func cut(line string, width int) string {
-	line = visible(line)
+	line = plain.Visible(line)
 	if r := []rune(line); len(r) >= width {
 		return string(r[:max(0, width-2)]) + "…"
 	}
 	return line
 }
 
-// visible escapes control characters, marks that reorder text, and invalid UTF-8. Line breaks
-// and tabs stay. The escapes are JSON's, so that JSON keeps its meaning.
-func visible(text string) string {
-	if utf8.ValidString(text) && !strings.ContainsFunc(text, steers) {
-		return text
-	}
-	var out strings.Builder
-	for text != "" {
-		r, size := utf8.DecodeRuneInString(text)
-		switch {
-		case r == utf8.RuneError && size == 1:
-			fmt.Fprintf(&out, `\x%02x`, text[0])
-		case steers(r) && !strings.HasPrefix(text, "\r\n"):
-			fmt.Fprintf(&out, `\u%04x`, r)
-		default:
-			out.WriteString(text[:size])
-		}
-		text = text[size:]
-	}
-	return out.String()
-}
-
-// steers reports whether a terminal acts on a character instead of showing it.
-func steers(r rune) bool {
-	return r != '\n' && r != '\t' && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r))
-}
-
 // cells prepares a row for a table, in which line breaks and tabs end a cell.
 func cells(row []string) []string {
 	out := make([]string, len(row))
 	for i, cell := range row {
-		out[i] = visible(strings.NewReplacer("\n", " ", "\t", " ").Replace(cell))
+		out[i] = plain.Visible(strings.NewReplacer("\n", " ", "\t", " ").Replace(cell))
 	}
 	return out
 }
-
-// colour matches the codes that change the colour or style of text (SGR).
-var colour = regexp.MustCompile(`\x1b\[[0-9;:]*m`)
 
 const plainColour = "\x1b[0m"
 
@@ -129,12 +98,12 @@ func coloured(line string) string {
 	line = strings.TrimSuffix(line, "\r") // from a container with a terminal
 	var out strings.Builder
 	last, from := plainColour, 0
-	for _, at := range colour.FindAllStringIndex(line, -1) {
+	for _, at := range plain.Colour.FindAllStringIndex(line, -1) {
 		last = line[at[0]:at[1]]
-		out.WriteString(visible(line[from:at[0]]) + last)
+		out.WriteString(plain.Visible(line[from:at[0]]) + last)
 		from = at[1]
 	}
-	out.WriteString(visible(line[from:]))
+	out.WriteString(plain.Visible(line[from:]))
 	if last != plainColour && last != "\x1b[m" {
 		out.WriteString(plainColour)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/plain"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
@@ -113,7 +114,7 @@ func TestNothingSteersTheTerminal(t *testing.T) {
 		{"stack config -c label.yaml blog", 0, "title"},
 		{"service \x9b31m\x80" + hostile, 1, "unknown command"},
 	} {
-		t.Run(strings.ToValidUTF8(visible(c.args), ""), func(t *testing.T) {
+		t.Run(strings.ToValidUTF8(plain.Visible(c.args), ""), func(t *testing.T) {
 			use := t.Context()
 			if c.args == "events" { // runs until it is interrupted
 				use = ctx
@@ -122,7 +123,7 @@ func TestNothingSteersTheTerminal(t *testing.T) {
 			if status != c.status || !strings.Contains(stdout+stderr, c.want) {
 				t.Errorf("status %d, want %d and %q: %s%s", status, c.status, c.want, stdout, stderr)
 			}
-			if all := stdout + stderr; !utf8.ValidString(all) || strings.ContainsFunc(all, steers) {
+			if all := stdout + stderr; !utf8.ValidString(all) || strings.ContainsFunc(all, plain.Steers) {
 				t.Errorf("control characters in the output: %q", all)
 			}
 			if strings.Contains("\n"+stdout+"\n"+stderr, "\nforged") {
@@ -140,7 +141,7 @@ func TestNothingSteersTheTerminal(t *testing.T) {
 	if diff := cmp.Diff([]api.TaskEntry{task}, got, cmpopts.EquateComparable(netip.Addr{})); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	if strings.ContainsFunc(stdout, steers) {
+	if strings.ContainsFunc(stdout, plain.Steers) {
 		t.Errorf("control characters in JSON: %q", stdout)
 	}
 }
@@ -155,11 +156,11 @@ func TestVisible(t *testing.T) {
 		"a\rb \xe2\x82":                `a\u000db \xe2\x82`,
 		"\ufffd":                       "\ufffd",
 	} {
-		got := visible(text)
+		got := plain.Visible(text)
 		if got != want {
 			t.Errorf("%q: %s, want %s", text, got, want)
 		}
-		if again := visible(got); again != got {
+		if again := plain.Visible(got); again != got {
 			t.Errorf("%q: escaped twice it is %s", text, again)
 		}
 	}
@@ -202,8 +203,8 @@ func TestContentIsExact(t *testing.T) {
 	if status := run(t.Context(), args, tty, tty); status != 0 {
 		t.Errorf("status %d", status)
 	}
-	got := make([]byte, len(visible(content)))
-	if _, err := io.ReadFull(shown, got); err != nil || string(got) != visible(content) {
+	got := make([]byte, len(plain.Visible(content)))
+	if _, err := io.ReadFull(shown, got); err != nil || string(got) != plain.Visible(content) {
 		t.Errorf("on a terminal: %q, %v", got, err)
 	}
 }
@@ -235,7 +236,7 @@ func TestProgressSteersAlone(t *testing.T) {
 	text, _ := io.ReadAll(shown) // fails at the end, because the terminal is closed
 	const lineBefore = "\x1b[1A\x1b[J"
 	got := strings.ReplaceAll(string(text), "\r\n", "\n")
-	if rest := strings.Replace(got, lineBefore, "", 1); rest == got || strings.ContainsFunc(rest, steers) {
+	if rest := strings.Replace(got, lineBefore, "", 1); rest == got || strings.ContainsFunc(rest, plain.Steers) {
 		t.Errorf("%q", got)
 	}
 }

@@ -51,6 +51,8 @@ var rules = map[string]rule{
 	"pkg/acme/certs":   {pure: true, ours: []string{"pkg/api"}},
 	"pkg/backup":       {pure: true, ours: []string{"pkg/api", "pkg/seal"}},
 	"pkg/doctor":       {pure: true, ours: []string{"pkg/api"}},
+	"pkg/overview":     {pure: true, ours: []string{"pkg/api"}},
+	"pkg/plain":        {pure: true},
 	// Translates to the types of Docker's API.
 	"pkg/dockerview": {pure: true, ours: []string{"pkg/api"}, outside: []string{"github.com/moby/moby/api"}},
 	// compose-go logs through logrus, which must be silenced.
@@ -94,7 +96,7 @@ var rules = map[string]rule{
 
 	// The command line talks to a daemon, and knows nothing of what runs in one.
 	"cmd/orch": {
-		ours:    []string{"pkg/node", "pkg/api", "pkg/backup", "pkg/compose", "pkg/docker", "pkg/dockerview", "pkg/doctor", "pkg/door", "pkg/input", "pkg/lab", "pkg/pki", "pkg/rpc", "pkg/seal"},
+		ours:    []string{"pkg/node", "pkg/api", "pkg/backup", "pkg/compose", "pkg/docker", "pkg/dockerview", "pkg/doctor", "pkg/door", "pkg/input", "pkg/lab", "pkg/overview", "pkg/pki", "pkg/plain", "pkg/rpc", "pkg/seal"},
 		outside: []string{"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/docker/go-units", "github.com/google/renameio", "golang.org/x/term"},
 	},
 }

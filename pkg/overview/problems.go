@@ -1,0 +1,164 @@
+// Package overview describes a cluster for people: what is broken, what has changed, and the words
+// for states and amounts. The page and the command line use it, so that both say the same.
+package overview
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+// Cluster has the answers of a manager. Routes, Events and Usage are optional.
+type Cluster struct {
+	Nodes    []api.NodeEntry
+	Services []api.ServiceEntry
+	Routes   []api.RouteEntry
+	Events   []api.ClusterEvent // oldest first
+	Usage    *api.ClusterUsage
+}
+
+// Problem is something that needs a user's attention.
+type Problem struct {
+	Kind  api.Kind `json:"kind"` // KindCluster, KindNode or KindService
+	Name  string   `json:"name"`
+	State string   `json:"state"` // a few words: "down 4m", "3/5"
+	Why   string   `json:"why"`   // one line
+}
+
+const (
+	// A service is in a crash loop after crashLoop failed tasks within crashWindow.
+	crashLoop   = 3
+	crashWindow = 5 * time.Minute
+	// fullDisk is the used share from which a disk is a problem.
+	fullDisk = 0.9
+)
+
+// Problems returns what is broken, causes before their effects: the cluster, nodes, services.
+// Tasks that are only starting are no problem.
+func Problems(c *Cluster, now time.Time) []Problem {
+	var problems []Problem
+	if !slices.ContainsFunc(c.Nodes, func(n api.NodeEntry) bool { return n.Leader }) {
+		problems = append(problems, Problem{api.KindCluster, "cluster", "no leader",
+			"too few managers answer: running tasks continue, but nothing can change, and this is the last known state"})
+	}
+	for i := range c.Nodes {
+		n := &c.Nodes[i]
+		if state, why := nodeProblem(n, c.Usage); state != "" {
+			problems = append(problems, Problem{api.KindNode, n.Hostname, state, why})
+		}
+	}
+	failed, unreachable := failures(c.Events, now), routeProblems(c.Routes)
+	for i := range c.Services {
+		s := &c.Services[i]
+		if why := cmp.Or(serviceProblem(s, failed[s.Spec.Name]), unreachable[s.Spec.Name]); why != "" {
+			problems = append(problems, Problem{api.KindService, s.Spec.Name, Replicas(s.Status), OneLine(why)})
+		}
+	}
+	return problems
+}
+
+func nodeProblem(n *api.NodeEntry, usage *api.ClusterUsage) (state, why string) {
+	switch {
+	case n.State != api.NodeReady && n.SeenAgo > 0:
+		return "down " + Duration(n.SeenAgo), "it gives no sign of life"
+	case n.State != api.NodeReady:
+		return "down", "it gives no sign of life"
+	case n.Info.EngineSilent:
+		return "engine hangs", "its Docker Engine does not answer: running tasks continue, but no task can start or stop"
+	case usage == nil:
+		return "", ""
+	}
+	for _, u := range usage.Nodes {
+		if disk, used := FullestDisk(u.Disks); u.ID == n.ID && used >= fullDisk {
+			return fmt.Sprintf("disk %.0f%%", 100*used), fmt.Sprintf("%s has %s free", disk.Path, Bytes(disk.Free))
+		}
+	}
+	return "", ""
+}
+
+// FullestDisk returns the disk with the largest used share, and that share from 0 to 1.
+func FullestDisk(disks []api.DiskUsage) (fullest api.DiskUsage, used float64) {
+	for _, d := range disks {
+		if share := 1 - float64(d.Free)/float64(max(d.Size, 1)); d.Size > 0 && share >= used {
+			fullest, used = d, share
+		}
+	}
+	return fullest, used
+}
+
+// serviceProblem says what is wrong with a service, given the recent failures of its tasks.
+func serviceProblem(s *api.ServiceEntry, failed []api.ClusterEvent) string {
+	status := &s.Status
+	switch {
+	case status.Update.Paused():
+		return cmp.Or(status.Reason, "its update is paused")
+	case !status.Converged && (status.Failures > 0 || status.Unplaceable || status.GaveUp):
+		return cmp.Or(status.Reason, "its tasks fail")
+	case len(failed) >= crashLoop && !status.Mode.Job():
+		last := failed[len(failed)-1]
+		return fmt.Sprintf("%d tasks failed within %s; %s: %s", len(failed), Duration(crashWindow), last.Name, cmp.Or(last.Why, last.What))
+	case status.Running+status.Completed < status.Desired && !status.Update.Running() && !status.Mode.Job():
+		return status.Reason
+	}
+	return ""
+}
+
+// failures returns the recent events of failed tasks by service. Failures before a change of the
+// service do not count: the change may have mended their cause.
+func failures(events []api.ClusterEvent, now time.Time) map[string][]api.ClusterEvent {
+	failed := make(map[string][]api.ClusterEvent)
+	for _, e := range events {
+		switch {
+		case now.Sub(e.At) > crashWindow:
+		case e.Kind == api.KindService:
+			delete(failed, e.Name)
+		case Failed(e) && e.Kind == api.KindTask && e.What != string(api.TaskOrphaned):
+			failed[e.Service] = append(failed[e.Service], e)
+		}
+	}
+	return failed
+}
+
+// routeProblems returns the first problem of each service's host names.
+func routeProblems(routes []api.RouteEntry) map[string]string {
+	problems := make(map[string]string)
+	for _, r := range routes {
+		if r.Problem != "" && problems[r.Service] == "" {
+			problems[r.Service] = r.Host + ": " + r.Problem
+		}
+	}
+	return problems
+}
+
+// Failed reports whether an event is bad news.
+func Failed(e api.ClusterEvent) bool {
+	switch e.What {
+	case string(api.TaskFailed), string(api.TaskRejected), string(api.TaskOrphaned), string(api.NodeDown):
+		return true
+	}
+	return e.Kind == api.KindService && (strings.HasPrefix(e.What, "roll") || strings.HasSuffix(e.What, "paused"))
+}
+
+// Changes returns the latest events, at most limit and newest first. It omits tasks that started or
+// stopped as planned, and all but the latest of repeated failures of a service.
+func Changes(events []api.ClusterEvent, limit int) []api.ClusterEvent {
+	var changes []api.ClusterEvent
+	failing := make(map[string]bool)
+	for _, e := range slices.Backward(events) {
+		if len(changes) == limit {
+			break
+		}
+		if e.Kind == api.KindTask {
+			if !Failed(e) || failing[e.Service] {
+				continue
+			}
+			failing[e.Service] = true
+		}
+		changes = append(changes, e)
+	}
+	return changes
+}

@@ -1,0 +1,93 @@
+package overview
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+var now = time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)
+
+func crash(ago time.Duration) api.ClusterEvent {
+	return api.ClusterEvent{At: now.Add(-ago), Kind: api.KindTask, Name: "web.1", Service: "web", What: "failed", Why: "exited with code 1"}
+}
+
+func TestProblems(t *testing.T) {
+	crashes := []api.ClusterEvent{crash(3 * time.Minute), crash(2 * time.Minute), crash(time.Minute)}
+	missing := func(change func(*api.ServiceStatus)) func(*Cluster) {
+		return func(c *Cluster) {
+			status := &c.Services[0].Status
+			status.Converged, status.Running = false, 1
+			change(status)
+		}
+	}
+	disk := func(free int64) func(*Cluster) {
+		return func(c *Cluster) {
+			c.Usage = &api.ClusterUsage{Nodes: []api.NodeUsage{{ID: "2", Disks: []api.DiskUsage{{Path: "/a", Size: 100 << 30, Free: 50 << 30}, {Path: "/b", Size: 100 << 30, Free: free}}}}}
+		}
+	}
+	for name, c := range map[string]struct {
+		change func(*Cluster)
+		want   []Problem
+	}{
+		"healthy": {func(*Cluster) {}, nil},
+		"no leader": {func(c *Cluster) { c.Nodes[0].Leader = false }, []Problem{{api.KindCluster, "cluster", "no leader",
+			"too few managers answer: running tasks continue, but nothing can change, and this is the last known state"}}},
+		"node down": {func(c *Cluster) { c.Nodes[1].State, c.Nodes[1].SeenAgo = api.NodeDown, 250*time.Second },
+			[]Problem{{api.KindNode, "n2", "down 4m", "it gives no sign of life"}}},
+		"engine": {func(c *Cluster) { c.Nodes[1].Info.EngineSilent = true }, []Problem{{api.KindNode, "n2", "engine hangs",
+			"its Docker Engine does not answer: running tasks continue, but no task can start or stop"}}},
+		"disk with room": {disk(11 << 30), nil},
+		"full disk":      {disk(3 << 30), []Problem{{api.KindNode, "n2", "disk 97%", "/b has 3.0 GiB free"}}},
+		"starting":       {missing(func(*api.ServiceStatus) {}), nil},
+		"updating":       {missing(func(s *api.ServiceStatus) { s.Reason, s.Update = "waits", &api.UpdateStatus{State: api.UpdateRunning} }), nil},
+		"no node": {missing(func(s *api.ServiceStatus) { s.Reason, s.Unplaceable = "no node\nhas memory", true }),
+			[]Problem{{api.KindService, "web", "1/2", "no node has memory"}}},
+		"paused": {func(c *Cluster) { c.Services[0].Status.Update = &api.UpdateStatus{State: api.UpdatePaused} },
+			[]Problem{{api.KindService, "web", "2/2", "its update is paused"}}},
+		"between two crashes": {func(c *Cluster) { c.Events = crashes },
+			[]Problem{{api.KindService, "web", "2/2", "3 tasks failed within 5m; web.1: exited with code 1"}}},
+		"old crashes": {func(c *Cluster) { c.Events = append([]api.ClusterEvent{crash(time.Hour)}, crashes[1:]...) }, nil},
+		"updated after crashes": {func(c *Cluster) {
+			c.Events = append(slices.Clone(crashes), api.ClusterEvent{At: now, Kind: api.KindService, Name: "web", What: "updated"})
+		}, nil},
+		"host name": {func(c *Cluster) { c.Routes = []api.RouteEntry{{Host: "a.test", Service: "web", Problem: "expired"}} },
+			[]Problem{{api.KindService, "web", "2/2", "a.test: expired"}}},
+	} {
+		cluster := &Cluster{
+			Nodes: []api.NodeEntry{
+				{Node: api.Node{ID: "1", Hostname: "n1", State: api.NodeReady}, Leader: true},
+				{Node: api.Node{ID: "2", Hostname: "n2", State: api.NodeReady}},
+			},
+			Services: []api.ServiceEntry{{
+				Service: api.Service{Spec: api.ServiceSpec{Name: "web"}},
+				Status:  api.ServiceStatus{Mode: api.ModeReplicated, Desired: 2, Running: 2, Converged: true},
+			}},
+		}
+		c.change(cluster)
+		if diff := cmp.Diff(c.want, Problems(cluster, now)); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", name, diff)
+		}
+	}
+}
+
+func TestChanges(t *testing.T) {
+	joined := api.ClusterEvent{Kind: api.KindNode, Name: "n2", What: "joined"}
+	updated := api.ClusterEvent{Kind: api.KindService, Name: "web", What: "updated"}
+	events := []api.ClusterEvent{joined, updated, crash(time.Minute), crash(time.Second), {Kind: api.KindTask, Service: "web", What: "running"}}
+	if diff := cmp.Diff([]api.ClusterEvent{crash(time.Second), updated}, Changes(events, 2)); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+func TestBytes(t *testing.T) {
+	for n, want := range map[int64]string{0: "0 B", 999: "999 B", 1000: "1.0 KiB", 340 << 20: "340 MiB", 1229 << 20: "1.2 GiB", 10<<30 - 1: "10 GiB"} {
+		if got := Bytes(n); got != want {
+			t.Errorf("%d: %q, want %q", n, got, want)
+		}
+	}
+}

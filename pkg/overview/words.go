@@ -1,0 +1,118 @@
+package overview
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+// Replicas returns how many of a service's tasks run, and how many have completed.
+func Replicas(s api.ServiceStatus) string {
+	if s.Mode.Job() {
+		return fmt.Sprintf("%d/%d (%d/%d completed)", s.Running, s.MaxConcurrent, s.Completed, s.Desired)
+	}
+	text := fmt.Sprintf("%d/%d", s.Running, s.Desired)
+	if s.Completed > 0 { // for example a migration
+		text += fmt.Sprintf(" (%d completed)", s.Completed)
+	}
+	return text
+}
+
+// TaskName returns SERVICE.SLOT, or SERVICE.NODE for a global service.
+func TaskName(t *api.TaskEntry) string {
+	if t.Slot == 0 && t.NodeName != "" {
+		return t.ServiceName + "." + t.NodeName
+	}
+	return t.Name()
+}
+
+// TaskNote returns the message of a task, or why it does not run.
+func TaskNote(t *api.TaskEntry) string {
+	if t.Status.Message == "" && t.Status.State != api.TaskRunning {
+		return t.Reason
+	}
+	return t.Status.Message
+}
+
+// Ports formats published ports as docker does, with consecutive ones as a range.
+func Ports(list []api.Port) string {
+	var out []string
+	for len(list) > 0 {
+		first, n := list[0], 1
+		for next := first; n < len(list); n++ {
+			next.Published++
+			next.Target++
+			if list[n] != next {
+				break
+			}
+		}
+		host := "*"
+		if first.HostIP.IsValid() && !first.HostIP.IsUnspecified() {
+			host = first.HostIP.String()
+		}
+		out = append(out, fmt.Sprintf("%s:%s->%s/%s", host, portRange(first.Published, n), portRange(first.Target, n), first.Protocol))
+		list = list[n:]
+	}
+	return strings.Join(out, ", ")
+}
+
+func portRange(first uint16, n int) string {
+	if n == 1 {
+		return fmt.Sprint(first)
+	}
+	return fmt.Sprintf("%d-%d", first, int(first)+n-1)
+}
+
+// OneLine returns a message without line breaks.
+func OneLine(message string) string { return strings.Join(strings.Fields(message), " ") }
+
+// Duration formats a duration in one unit: 40s, 4m, 3h, 2d.
+func Duration(d time.Duration) string {
+	switch {
+	case d < time.Minute:
+		return fmt.Sprintf("%ds", max(0, int(d.Seconds())))
+	case d < time.Hour:
+		return fmt.Sprintf("%dm", int(d.Minutes()))
+	case d < 48*time.Hour:
+		return fmt.Sprintf("%dh", int(d.Hours()))
+	}
+	return fmt.Sprintf("%dd", int(d.Hours())/24)
+}
+
+// Bytes formats an amount of memory or disk space with two or three digits: 1.2 GiB, 340 MiB.
+func Bytes(n int64) string {
+	value, units := float64(n), []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"}
+	for value >= 999.5 && len(units) > 1 {
+		value, units = value/1024, units[1:]
+	}
+	if value < 9.95 && units[0] != "B" {
+		return fmt.Sprintf("%.1f %s", value, units[0])
+	}
+	return fmt.Sprintf("%.0f %s", value, units[0])
+}
+
+// Counted returns "1 task" or "2 tasks".
+func Counted(n int, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
+}
+
+// Dropped describes a dropped packet, "" for nil.
+func Dropped(e *api.NetExample) string {
+	if e == nil {
+		return ""
+	}
+	end := func(a netip.AddrPort) string {
+		if a.Port() == 0 {
+			return a.Addr().String()
+		}
+		return a.String()
+	}
+	return fmt.Sprintf("%v ago on %s: %s %s -> %s, %d bytes",
+		max(0, e.Ago).Round(time.Second), e.Device, e.Protocol, end(e.Source), end(e.Destination), e.Length)
+}
