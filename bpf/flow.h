@@ -96,13 +96,16 @@ static __always_inline __u32 now_micros(void) { return bpf_ktime_get_ns() / 1000
 /* Counts a handshake that the client's acknowledgment completes. Not static: see struct
  * scratch.
  */
-__noinline int count_handshake(__u32 frontend, __u32 began)
+__noinline int count_handshake(__u32 frontend, __u32 backend, __u32 began)
 {
 	struct handshakes *h = bpf_map_lookup_elem(&handshakes, &frontend);
+	struct handshake_sum *sum = bpf_map_lookup_elem(&handshake_sums, &backend);
 	__u32 took = now_micros() - began, bucket = 0;
 
-	if (!h)
+	if (!h || !sum)
 		return 0;
+	__sync_fetch_and_add(&sum->micros, took);
+	__sync_fetch_and_add(&sum->count, 1);
 #pragma unroll
 	for (__u32 i = 0; i < HANDSHAKE_BUCKETS - 1; i++)
 		bucket += took >= (HANDSHAKE_LEAST << i);
@@ -147,7 +150,7 @@ static __always_inline bool flow_update(const struct packet *p, struct flow *f, 
 	touch(&f->seen, now);
 	if (p->tcp & TCP_ACK) {
 		if (f->syn_at && !(f->flags & SEEN_ESTABLISHED))
-			count_handshake(frontend, f->syn_at);
+			count_handshake(frontend, f->backend, f->syn_at);
 		if (f->ack != p->ack)
 			f->ack = p->ack;
 		add_flags(&f->flags, SEEN_ESTABLISHED);

@@ -191,6 +191,14 @@ struct {
 	__type(value, struct handshakes);
 } handshakes SEC(".maps");
 
+/* Shared by all CPUs: it is written once for each connection, and a copy takes 1 MB. */
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, 65536);
+	__type(key, __u32); /* backend id */
+	__type(value, struct handshake_sum);
+} handshake_sums SEC(".maps");
+
 /* Node -> sum of the counters of its deleted backends. User space keeps the sum, so that
  * the total for a node never decreases.
  */

@@ -120,6 +120,7 @@
  *   fragments      LRU hash  datagram -> its ports              on all nodes
  *   flows6, brief_flows6 and so on                              the same for IPv6
  *   frontend_stats, backend_stats, handshakes, verdicts         per-CPU counters
+ *   handshake_sums array     backend id -> number and duration  at A
  *   departed       hash      node -> counters of deleted backends  by user space
  *   examples       per-CPU   last packet of each drop reason    on all nodes
  *   packet_room    per-CPU   scratch memory: struct scratch     on all nodes

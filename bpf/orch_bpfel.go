@@ -159,6 +159,12 @@ type OrchFrontendKey struct {
 	Pad   uint8
 }
 
+type OrchHandshakeSum struct {
+	_      structs.HostLayout
+	Count  uint64
+	Micros uint64
+}
+
 type OrchHandshakes struct {
 	_      structs.HostLayout
 	Micros uint64
@@ -350,6 +356,7 @@ const (
 	OrchMapFrontendStats  = "frontend_stats"
 	OrchMapFrontends      = "frontends"
 	OrchMapFrontends6     = "frontends6"
+	OrchMapHandshakeSums  = "handshake_sums"
 	OrchMapHandshakes     = "handshakes"
 	OrchMapHops           = "hops"
 	OrchMapMembers        = "members"
@@ -443,6 +450,7 @@ type OrchMapSpecs struct {
 	FrontendStats  *ebpf.MapSpec `ebpf:"frontend_stats"`
 	Frontends      *ebpf.MapSpec `ebpf:"frontends"`
 	Frontends6     *ebpf.MapSpec `ebpf:"frontends6"`
+	HandshakeSums  *ebpf.MapSpec `ebpf:"handshake_sums"`
 	Handshakes     *ebpf.MapSpec `ebpf:"handshakes"`
 	Hops           *ebpf.MapSpec `ebpf:"hops"`
 	Members        *ebpf.MapSpec `ebpf:"members"`
@@ -504,6 +512,7 @@ type OrchMaps struct {
 	FrontendStats  *ebpf.Map `ebpf:"frontend_stats"`
 	Frontends      *ebpf.Map `ebpf:"frontends"`
 	Frontends6     *ebpf.Map `ebpf:"frontends6"`
+	HandshakeSums  *ebpf.Map `ebpf:"handshake_sums"`
 	Handshakes     *ebpf.Map `ebpf:"handshakes"`
 	Hops           *ebpf.Map `ebpf:"hops"`
 	Members        *ebpf.Map `ebpf:"members"`
@@ -535,6 +544,7 @@ func (m *OrchMaps) Close() error {
 		m.FrontendStats,
 		m.Frontends,
 		m.Frontends6,
+		m.HandshakeSums,
 		m.Handshakes,
 		m.Hops,
 		m.Members,

@@ -281,6 +281,12 @@ struct handshakes {
 	__u32 count[HANDSHAKE_BUCKETS];
 };
 
+/* The same handshakes for one backend. */
+struct handshake_sum {
+	__u64 count;
+	__u64 micros;
+};
+
 _Static_assert(sizeof(struct handshakes) == 72, "handshakes");
 _Static_assert(sizeof(struct node_config) == 48, "node_config");
 _Static_assert(sizeof(struct endpoint) == 24, "endpoint");

@@ -164,6 +164,9 @@ func (d *Dataplane) remove(have, want *state) error {
 		if err := clearStats[bpf.OrchStats](d.maps["backend_stats"], id); err != nil {
 			return err
 		}
+		if err := d.maps["handshake_sums"].Put(id, bpf.OrchHandshakeSum{}); err != nil {
+			return fmt.Errorf("clear handshake_sums: %w", err)
+		}
 	}
 	members := gone(have.members, want.members)
 	if err := errors.Join(

@@ -181,6 +181,7 @@ func testFrontends(t *testing.T, c *cluster) {
 	got.Packets, got.Bytes, got.NewFlows = 0, 0, 0
 	for i := range got.Backends {
 		got.Backends[i].Packets, got.Backends[i].Bytes = 0, 0
+		got.Backends[i].Handshakes, got.Backends[i].HandshakeTime = 0, 0
 	}
 	want := api.NetFrontend{
 		Addr: netip.IPv4Unspecified(), Port: publishedPort, Protocol: api.TCP, Service: "web", Return: api.ReturnTunnel,

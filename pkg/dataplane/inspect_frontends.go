@@ -1,7 +1,9 @@
 package dataplane
 
 import (
+	"fmt"
 	"slices"
+	"time"
 
 	"github.com/orch-dev/orch/bpf"
 	"github.com/orch-dev/orch/loadbalancer"
@@ -69,10 +71,15 @@ func (v *view) backendsOf(frontend uint32, open map[uint32]int) ([]api.NetBacken
 		if err != nil {
 			return nil, err
 		}
+		var handshakes bpf.OrchHandshakeSum
+		if err := v.maps["handshake_sums"].Lookup(id, &handshakes); err != nil {
+			return nil, fmt.Errorf("read handshake_sums: %w", err)
+		}
 		nb := api.NetBackend{
 			Addr: addrOf(b.Addr), Port: be16(b.Port), Node: addrOf(v.endpoints[b.Addr].Node).String(),
 			State: api.BackendActive, Flows: open[id], Share: shares[id],
 			Packets: sum.Packets, Bytes: sum.Bytes, NewFlows: sum.Flows,
+			Handshakes: handshakes.Count, HandshakeTime: time.Duration(handshakes.Micros) * time.Microsecond,
 		}
 		switch {
 		case b.Flags&bpf.OrchBackendFlagsBACKEND_DRAINING != 0:

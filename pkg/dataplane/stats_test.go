@@ -4,6 +4,7 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/dataplane"
@@ -15,6 +16,7 @@ func testHandshakesAndPairs(t *testing.T, c *cluster) {
 	c.apply(c.backends(1, 2)...)
 	entry := c.nodes[0]
 	before, elsewhere, pairs := handshakesOf(entry), handshakesOf(c.nodes[1]), pairsOf(entry)
+	byBackend := backendsOf(entry)
 	const connections = 40
 	for range connections {
 		for _, to := range []netip.AddrPort{entry.published(), entry.published6()} {
@@ -29,6 +31,18 @@ func testHandshakesAndPairs(t *testing.T, c *cluster) {
 	}
 	if after.Total <= before.Total {
 		t.Errorf("total duration: %v, then %v", before.Total, after.Total)
+	}
+	var took time.Duration
+	var counted uint64
+	for addr, b := range backendsOf(entry) {
+		was := byBackend[addr]
+		if b.Handshakes == was.Handshakes || b.Handshakes-was.Handshakes > b.NewFlows-was.NewFlows {
+			t.Errorf("handshakes of a backend: %+v, then %+v", was, b)
+		}
+		counted, took = counted+b.Handshakes-was.Handshakes, took+b.HandshakeTime-was.HandshakeTime
+	}
+	if counted != 2*connections || took != after.Total-before.Total {
+		t.Errorf("the backends have %d handshakes in %v, their frontend %d in %v", counted, took, 2*connections, after.Total-before.Total)
 	}
 	if got := handshakesOf(c.nodes[1]); got != elsewhere {
 		t.Errorf("the backend's node counts %+v, then %+v", elsewhere, got)
@@ -49,6 +63,12 @@ func testHandshakesAndPairs(t *testing.T, c *cluster) {
 	for addr, was := range now {
 		if got := pairsOf(entry)[addr]; got.Flows < was.Flows || got.Packets < was.Packets || got.Bytes < was.Bytes {
 			t.Errorf("%s got %+v, and without its backends %+v", addr, was, got)
+		}
+	}
+	c.apply(c.backends(1, 2, 3)...) // the ids of the removed backends are used again
+	for _, b := range backendsOf(entry) {
+		if b.Handshakes != 0 || b.HandshakeTime != 0 {
+			t.Errorf("a new backend has handshakes: %+v", b)
 		}
 	}
 	// The totals of removed members are deleted, so that they do not accumulate.
@@ -92,6 +112,24 @@ func handshakesOf(n *node) handshakes {
 		}
 	}
 	return handshakes{}
+}
+
+// backendsOf returns the backends of the published TCP port.
+func backendsOf(n *node) map[netip.Addr]api.NetBackend {
+	n.t.Helper()
+	frontends, err := n.dp.Frontends()
+	if err != nil {
+		n.t.Fatal(err)
+	}
+	all := make(map[netip.Addr]api.NetBackend)
+	for _, f := range frontends {
+		if f.Port == publishedPort && f.Protocol == api.TCP {
+			for _, b := range f.Backends {
+				all[b.Addr] = b
+			}
+		}
+	}
+	return all
 }
 
 func pairsOf(n *node) map[netip.Addr]dataplane.PairStats {

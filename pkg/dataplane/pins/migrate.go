@@ -33,9 +33,10 @@ var observed = map[string]func(*transfer) error{
 	"departed":       (*transfer).copyEntries,
 	"frontend_stats": (*transfer).addCounters, "backend_stats": (*transfer).addCounters, "verdicts": (*transfer).addCounters,
 	"handshakes": (*transfer).addCounters, "examples": (*transfer).addCounters,
-	"packet_room": nil, // scratch memory
-	"entrances":   nil, // not copied: the daemon fills it soon after its start
-	"hops":        nil, // a cache of the routing table
+	"handshake_sums": nil, // not copied: readers use only the increase
+	"packet_room":    nil, // scratch memory
+	"entrances":      nil, // not copied: the daemon fills it soon after its start
+	"hops":           nil, // a cache of the routing table
 }
 
 // Carried reports how the entries of a map were copied to another layout or size.
