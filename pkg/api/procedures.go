@@ -84,6 +84,7 @@ var (
 	ProcDisk         = row("/orch.agent/Disk", AccessManager, ByNode, Reads)          // Empty -> Disk; on managers
 	ProcClock        = row("/orch.agent/Clock", AccessManager, ByNode, Reads)         // Empty -> Clock
 	ProcDiagnose     = row("/orch.agent/Diagnose", AccessManager, ByNode, Reads)      // Empty -> NodeFacts
+	ProcLoad         = row("/orch.agent/Load", AccessManager, ByNode, Reads)          // LoadRequest -> Load
 	ProcTaskLogs     = row("/orch.agent/TaskLogs", AccessManager, ByNode, Reads)      // TaskLogsRequest -> stream of LogChunk
 	ProcMissingPaths = row("/orch.agent/MissingPaths", AccessManager, ByNode, Writes) // Paths -> Paths that do not exist on the node
 	ProcListeners    = row("/orch.agent/Listeners", AccessManager, ByNode, Reads)     // Empty -> Listeners
@@ -191,4 +192,10 @@ var (
 	ProcAskDrops     = row("/orch.cluster/NetDrops", AccessViewer, ByManager, Reads)     // Ask[Empty] -> Answers[NetDrops]
 	ProcAskFlows     = row("/orch.cluster/NetFlows", AccessViewer, ByManager, Reads)     // Ask[NetFlowsRequest] -> Answers[NetFlows]
 	ProcAskTrace     = row("/orch.cluster/NetTrace", AccessViewer, ByManager, Reads)     // Ask[NetTraceRequest] -> Answers[NetTrace]
+)
+
+// Answered by a manager from its own samples of the nodes; works without a leader.
+var (
+	ProcUsage   = row("/orch.cluster/Usage", AccessViewer, ByManager, Reads)   // UsageRequest -> ClusterUsage
+	ProcHistory = row("/orch.cluster/History", AccessViewer, ByManager, Reads) // HistoryRequest -> History
 )

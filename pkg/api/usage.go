@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"net/netip"
+	"time"
+)
 
 // Usage is the load of a task, a service or a node. Rates are averages between two samples.
 type Usage struct {
@@ -11,6 +14,8 @@ type Usage struct {
 	NewConnections float64 `json:"newConnections"`
 	// Handshake is the mean duration of the TCP handshakes; 0: there was none.
 	Handshake time.Duration `json:"handshake,omitempty"`
+	// Requests per second come through the front door. Only services have them.
+	Requests float64 `json:"requests,omitempty"`
 }
 
 // DiskUsage is the space on the file system of a directory.
@@ -18,6 +23,16 @@ type DiskUsage struct {
 	Path string `json:"path"`
 	Size int64  `json:"size"` // bytes
 	Free int64  `json:"free"` // bytes that a process without root can still write
+}
+
+// UsedShare returns the used share of the fullest disk, 0 to 1.
+func UsedShare(disks []DiskUsage) (share float64) {
+	for _, d := range disks {
+		if d.Size > 0 {
+			share = max(share, min(1-float64(d.Free)/float64(d.Size), 1))
+		}
+	}
+	return share
 }
 
 // UsageRequest asks for the present load of the cluster. Nodes and services are always included.
@@ -42,6 +57,7 @@ type NodeUsage struct {
 	CPUs        int         `json:"cpus"`
 	MemoryTotal int64       `json:"memoryTotal"`
 	Disks       []DiskUsage `json:"disks,omitempty"` // with the data of orch and of the Docker Engine
+	Tasks       int         `json:"tasks"`           // running, according to the cluster's state
 	Error       string      `json:"error,omitempty"` // why the node has no figures
 }
 
@@ -50,6 +66,9 @@ type ServiceUsage struct {
 	ID   ServiceID `json:"id"`
 	Name string    `json:"name"`
 	Usage
+	Tasks int `json:"tasks"` // running, according to the cluster's state
+	// Unmeasured counts the running tasks on nodes without figures. Their CPU and memory are missing.
+	Unmeasured int `json:"unmeasured,omitempty"`
 }
 
 // TaskUsage is the load of a running task.
@@ -92,4 +111,39 @@ type Point struct {
 	Usage
 	Disk  float64 `json:"disk,omitempty"`  // of a node: used share of its fullest disk, 0 to 1
 	Tasks float64 `json:"tasks,omitempty"` // running
+}
+
+// LoadRequest asks a node for its load.
+type LoadRequest struct {
+	Span time.Duration `json:"span"` // back from now; the node chooses the nearest span that it has
+}
+
+// Load is what a node has measured during a span that has just ended.
+type Load struct {
+	Span        time.Duration       `json:"span"`
+	Machine     Consumed            `json:"machine"`
+	CPUs        int                 `json:"cpus"`
+	MemoryTotal int64               `json:"memoryTotal"`
+	Disks       []DiskUsage         `json:"disks,omitempty"`
+	Tasks       map[TaskID]Consumed `json:"tasks,omitempty"`
+	// Traffic has the connections that entered the cluster at this node, by the address of their
+	// task on any node. Tasks without traffic are left out.
+	Traffic map[netip.Addr]Traffic `json:"traffic,omitempty"`
+	// Requests has the requests per second to this node's front doors, by the full name of their service.
+	Requests map[string]float64 `json:"requests,omitempty"`
+}
+
+// Consumed is the CPU time during a span, and the bytes of memory at its end.
+type Consumed struct {
+	CPU    time.Duration `json:"cpu"`
+	Memory int64         `json:"memory"`
+}
+
+// Traffic counts connections during a span. The JSON names are short, because every node may
+// report every task of the cluster.
+type Traffic struct {
+	Open          uint32        `json:"o,omitempty"` // at the end of the span
+	New           uint64        `json:"n,omitempty"`
+	Handshakes    uint64        `json:"h,omitempty"`
+	HandshakeTime time.Duration `json:"t,omitempty"` // of all handshakes together
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/history"
 	"github.com/orch-dev/orch/pkg/leader"
 	"github.com/orch-dev/orch/pkg/pki"
 	"github.com/orch-dev/orch/pkg/rpc"
@@ -28,8 +29,10 @@ type Config struct {
 	// Refused returns why other nodes refuse this node, and what to do; "" if they accept it.
 	// Optional.
 	Refused func() string
-	Now     func() time.Time
-	Log     *slog.Logger
+	// HistoryDir is the directory for the past load and past events. Optional.
+	HistoryDir string
+	Now        func() time.Time
+	Log        *slog.Logger
 }
 
 // Server answers the procedures of a manager.
@@ -46,6 +49,8 @@ type Server struct {
 	reported *rpc.Limiter[api.NodeID] // KB stored for a node
 	examined *rpc.Limiter[api.NodeID] // diagnoses for a user
 	past     eventLog
+	loads    loads
+	history  *history.Store
 
 	removing sync.Mutex // held while a manager is removed or demoted: see mayLose
 }
@@ -53,6 +58,7 @@ type Server struct {
 func New(cfg Config) *Server {
 	s := &Server{Config: cfg, mux: rpc.NewMux(), views: newViews(cfg.Replica.Snapshot, cfg.Now)}
 	s.self = rpc.NewHandlerClient(s)
+	s.history = history.New(cfg.HistoryDir)
 	s.finish = sync.OnceValue(s.refuseCalls)
 	s.reports = rpc.NewLimiter[api.NodeID](reportBurst, reportEvery, cfg.Now)
 	s.reported = rpc.NewLimiter[api.NodeID](reportKBBurst, reportKBEvery, cfg.Now)
@@ -113,6 +119,8 @@ func New(cfg Config) *Server {
 	handleAsk[api.NetFlowsRequest, api.NetFlows](s, api.ProcAskFlows, api.ProcNetFlows)
 	handleAsk[api.NetTraceRequest, api.NetTrace](s, api.ProcAskTrace, api.ProcNetTrace)
 	rpc.Handle(s.mux, api.ProcAskDiagnose, s.Diagnose)
+	rpc.Handle(s.mux, api.ProcUsage, s.Usage)
+	rpc.Handle(s.mux, api.ProcHistory, s.History)
 
 	rpc.Handle(s.mux, api.ProcAdmit, s.Admit)
 	rpc.Handle(s.mux, api.ProcAddToGroup, s.AddToGroup)

@@ -221,12 +221,17 @@ func (b *base) removeNetwork(ctx context.Context, self identity.Self, purge bool
 	return b.sysctls.ReleasePorts(nil)
 }
 
-// removeRaft removes a manager's copy of the cluster's state, and its keys.
+// removeRaft removes a manager's copy of the cluster's state, its keys and its history.
 func (b *base) removeRaft() error {
+	if err := os.RemoveAll(b.historyDir()); err != nil {
+		return fmt.Errorf("remove the history: %w", err)
+	}
 	if err := os.RemoveAll(b.id.RaftDir()); err != nil {
 		return fmt.Errorf("remove the Raft state: %w", err)
 	}
 	return nil
 }
+
+func (b *base) historyDir() string { return filepath.Join(b.StateDir, "history") }
 
 func (b *base) imageDir() string { return filepath.Join(b.StateDir, "images") }

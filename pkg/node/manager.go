@@ -88,6 +88,7 @@ func (m *member) openManager() error {
 	g.control = control.New(control.Config{
 		Node: g.self.Node, Replica: g.replica, Tracker: g.tracker, Peers: g.peers,
 		NewID: newID, Rand: rand.Reader, Sign: g.signExternally, Refused: g.worker.refused, Now: time.Now, Log: g.log,
+		HistoryDir: g.historyDir(),
 	})
 	loop := leader.New(g.replica, g.tracker, newID, rand.Reader, time.Now, g.log.With("part", "manager"))
 	group := &leader.Group{Replica: g.replica, Tracker: g.tracker, Applied: g.appliedBy, Log: g.log.With("part", "group")}
@@ -116,6 +117,7 @@ func (m *member) openManager() error {
 func (g *manager) work() {
 	g.run("settings", g.followSettings)
 	g.run("disk", g.watchDisk)
+	g.run("usage", g.control.RecordUsage)
 	id := g.id.Get()
 	if id.AwaitsVote {
 		g.run("join", g.finishJoin)

@@ -24,6 +24,7 @@ import (
 	"github.com/orch-dev/orch/pkg/metrics"
 	"github.com/orch-dev/orch/pkg/node/identity"
 	"github.com/orch-dev/orch/pkg/rpc"
+	"github.com/orch-dev/orch/pkg/usage"
 )
 
 // member is the state of a node in a cluster, and all that runs in it.
@@ -41,6 +42,7 @@ type member struct {
 	gossip   *gossip
 	managers *agent.Directory
 	agent    *agent.Agent
+	meter    *usage.Meter
 	manager  atomic.Pointer[manager] // nil on a worker
 	ending   sync.Once
 }
@@ -85,6 +87,7 @@ func (m *member) start(returning bool) error {
 		{"the network", func() error { return m.network.open(m.ctx) }},
 		{"gossip", m.openGossip},
 		{"the agent", m.openAgent},
+		{"the meter", m.openMeter},
 		{"the manager", m.openManager},
 		{"the API", m.serveAPI},
 		{"metrics", m.serveMetrics},

@@ -77,7 +77,8 @@ var rules = map[string]rule{
 	"pkg/wireguard":  {ours: []string{"pkg/api"}, outside: []string{"golang.zx2c4.com/wireguard/wgctrl", "github.com/vishvananda/netlink"}},
 	"pkg/signer":     {ours: []string{"pkg/api"}},
 	"pkg/sysctl":     {},
-	"pkg/usage":      {ours: []string{"pkg/api"}},
+	"pkg/usage":      {ours: []string{"pkg/api"}, outside: []string{"github.com/prometheus/procfs"}},
+	"pkg/history":    {ours: []string{"pkg/api"}},
 	"pkg/rpc":        {ours: []string{"pkg/api", "pkg/pki"}, outside: []string{"connectrpc.com/connect"}},
 
 	// The daemon's end of the front door's socket, and the messages on it.
@@ -90,7 +91,7 @@ var rules = map[string]rule{
 	// Loops.
 	"pkg/acme":    {ours: []string{"pkg/api", "pkg/pki", "pkg/acme/certs"}, outside: []string{"github.com/mholt/acmez", "github.com/go-acme/lego", "github.com/miekg/dns"}},
 	"pkg/agent":   {ours: loop("pkg/rpc")},
-	"pkg/control": {ours: loop("pkg/leader", "pkg/rpc", "pkg/seal", "pkg/backup", "consensus/store"), outside: []string{"github.com/docker/go-units"}},
+	"pkg/control": {ours: loop("pkg/history", "pkg/leader", "pkg/rpc", "pkg/seal", "pkg/backup", "consensus/store"), outside: []string{"github.com/docker/go-units"}},
 	"pkg/leader":  {ours: loop("consensus", "consensus/store")},
 	"pkg/metrics": {ours: loop("pkg/dataplane", "consensus"), outside: []string{"github.com/prometheus/client_golang"}},
 

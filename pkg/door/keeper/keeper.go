@@ -51,6 +51,7 @@ type door struct {
 	ready   bool // has its secrets, and gets plans
 	applied uint64
 	stats   api.DoorStats
+	meter   requestMeter
 }
 
 // Listen creates the socket. Its directory is mounted into the front doors' containers, which run as another
@@ -138,6 +139,7 @@ func (k *Keeper) serve(conn net.Conn) error {
 			}
 		case m.Stats != nil:
 			d.stats = *m.Stats
+			d.meter.add(m.Stats, time.Now())
 		case m.Applied != 0:
 			d.applied = m.Applied
 			if m.Applied == k.change.Number {

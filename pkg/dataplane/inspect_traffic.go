@@ -1,0 +1,52 @@
+package dataplane
+
+import (
+	"net/netip"
+
+	"github.com/orch-dev/orch/bpf"
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+// Traffic returns the connections that have entered at this node, by the address of their backend,
+// since the backend was added. Backends without connections are left out. Unlike Frontends, it
+// copies no flows, and plans do not wait while it counts them.
+func (d *Dataplane) Traffic() (map[netip.Addr]api.Traffic, error) {
+	var now clock
+	used := make(map[uint32]uint32) // addresses by backend id
+	traffic, err := inspect(d, func(v *view) (map[netip.Addr]api.Traffic, error) {
+		now = v.clock
+		traffic := make(map[netip.Addr]api.Traffic)
+		for id, b := range v.backends {
+			sum, err := sumStats(v.maps["backend_stats"], id)
+			if err != nil {
+				return nil, err
+			}
+			if sum.Packets == 0 {
+				continue
+			}
+			t := traffic[addrOf(b.Addr)]
+			t.New += sum.Flows
+			used[id], traffic[addrOf(b.Addr)] = b.Addr, t
+		}
+		return traffic, nil
+	})
+	if err != nil || len(used) == 0 {
+		return traffic, err
+	}
+	count := func(proto uint8, f bpf.OrchFlow) (ended bool) {
+		if f.Addr != 0 && used[f.Backend] == f.Addr && !isOver(f.Flags) && !now.hasEnded(proto, f.Flags, f.Seen) {
+			t := traffic[addrOf(f.Addr)]
+			t.Open++
+			traffic[addrOf(f.Addr)] = t
+		}
+		return false
+	}
+	var passes []pass
+	for _, prefix := range []string{"", "brief_"} { // a flow moves between the two, and is not in both
+		passes = append(passes,
+			passOver(d.maps[prefix+"flows"], func(k bpf.OrchFlowKey, f bpf.OrchFlow) bool { return count(k.Proto, f) }),
+			passOver(d.maps[prefix+"flows6"], func(k bpf.OrchFlow6Key, f bpf.OrchFlow) bool { return count(k.K.Proto, f) }))
+	}
+	_, err = finish(passes)
+	return traffic, err
+}

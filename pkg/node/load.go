@@ -1,0 +1,53 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/usage"
+)
+
+func (m *member) openMeter() error {
+	m.meter = usage.NewMeter(usage.Sources{
+		Proc: "/proc", Cgroups: "/sys/fs/cgroup", Containers: m.containers, Disks: m.diskList,
+		Traffic: m.network.Traffic, Requests: m.doors.Requests, Now: time.Now,
+	})
+	return nil
+}
+
+// Load measures this node and its tasks.
+func (n *node) Load(ctx context.Context, req *api.LoadRequest) (*api.Load, error) {
+	m, err := n.member()
+	if err != nil {
+		return nil, err
+	}
+	return m.meter.Load(ctx, req.Span)
+}
+
+// containers returns the containers of this node's tasks according to the cluster's state, which
+// is known while the engine hangs. After a restart without a leader, only managers have a state.
+func (m *member) containers() (map[api.TaskID]string, error) {
+	view := m.view()
+	if g := m.manager.Load(); view == nil && g != nil {
+		view = g.replica.Snapshot()
+	}
+	if view == nil {
+		return nil, api.Errorf(api.CodeUnavailable, "it does not know its tasks yet")
+	}
+	containers := make(map[api.TaskID]string)
+	for id, t := range view.Tasks {
+		if t.NodeID == m.self.Node && t.Status.ContainerID != "" && !t.Status.Removed {
+			containers[id] = t.Status.ContainerID
+		}
+	}
+	return containers, nil
+}
+
+func (m *member) diskList() []api.DiskUsage {
+	disk, err := usage.Disk(m.StateDir)
+	if err != nil {
+		return nil
+	}
+	return []api.DiskUsage{disk}
+}
