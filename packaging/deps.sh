@@ -50,6 +50,7 @@ package_of() {
 	debootstrap)    names="debootstrap debootstrap debootstrap" ;;
 	systemd-nspawn) names="systemd-container systemd-container systemd" ;;
 	iperf3)         names="iperf3 iperf3 iperf3" ;;
+	prometheus)     names="prometheus prometheus prometheus" ;;
 	*)              die "no package is known for $1" ;;
 	esac
 	# shellcheck disable=SC2086
@@ -194,7 +195,10 @@ main() {
 	esac
 	need dockerd docker iptables ip nft
 	case $1 in
-	test) need redis-server ethtool mkfs.ext4 docker-compose ;;
+	test)
+		need redis-server ethtool mkfs.ext4 docker-compose
+		need_without_service prometheus
+		;;
 	dev) need redis-server ethtool mkfs.ext4 clang llvm-strip bpf/bpf_helpers.h ;;
 	bench)
 		need_without_service haproxy nginx caddy
