@@ -21,6 +21,8 @@ contents:
   - {src: dist/share/zsh/site-functions/_orch, dst: /usr/share/zsh/vendor-completions/_orch, packager: deb}
   - {src: dist/share/zsh/site-functions/_orch, dst: /usr/share/zsh/site-functions/_orch, packager: rpm}
   - {src: dist/share/fish/vendor_completions.d/orch.fish, dst: /usr/share/fish/vendor_completions.d/orch.fish}
+  - {src: dist/share/orch/prometheus/*.yml, dst: /usr/share/orch/prometheus/}
+  - {src: dist/share/orch/grafana/orch.json, dst: /usr/share/orch/grafana/orch.json}
   - {src: LICENSE, dst: /usr/share/doc/orch/copyright, packager: deb}
   - {src: LICENSE, dst: /usr/share/licenses/orch/LICENSE, packager: rpm}
 

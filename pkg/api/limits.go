@@ -139,7 +139,7 @@ func (s TaskStatus) Bounded() TaskStatus {
 
 // Bounded returns the info within the limits, so that a node cannot fill the managers' memory.
 func (i NodeInfo) Bounded() NodeInfo {
-	for _, fact := range []*string{&i.OS, &i.Arch, &i.Kernel, &i.EngineVersion, &i.OrchVersion, &i.Datapath, &i.Issuer, &i.GossipRing} {
+	for _, fact := range []*string{&i.OS, &i.Arch, &i.Kernel, &i.EngineVersion, &i.OrchVersion, &i.Datapath, &i.Issuer, &i.GossipRing, &i.MetricsAddr} {
 		*fact = cut(*fact, maxFact)
 	}
 	i.MoreVolumes = i.MoreVolumes || len(i.Volumes) > maxVolumes || len(i.SharedVolumes) > maxVolumes

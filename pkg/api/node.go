@@ -96,6 +96,8 @@ type NodeInfo struct {
 	NetworkModes bool `json:"networkModes,omitempty"`
 	// FrontDoor: this version of orch knows TaskSpec.Door and ServiceSpec.HTTP.
 	FrontDoor bool `json:"frontDoor,omitempty"`
+	// MetricsAddr is where the daemon serves metrics: ADDRESS:PORT, or NoMetrics. Empty: not reported.
+	MetricsAddr string `json:"metricsAddr,omitempty"`
 
 	// The engine's configuration. Nil drivers: not reported.
 	EngineLabels  map[string]string `json:"engineLabels,omitempty"`
@@ -110,6 +112,9 @@ type NodeInfo struct {
 	// answer.
 	MoreVolumes bool `json:"moreVolumes,omitempty"`
 }
+
+// NoMetrics is the MetricsAddr of a node that serves no metrics.
+const NoMetrics = "none"
 
 // WithLastEngine returns the info for the store. While the engine does not answer, its labels,
 // drivers and volumes are taken from the info before; only EngineVersion stays empty.

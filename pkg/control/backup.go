@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"io"
+	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/backup"
@@ -27,8 +28,23 @@ func (s *Server) Backup(context.Context, *api.Empty) (io.ReadCloser, error) {
 		head.Orch = self.Info.OrchVersion
 	}
 	content, w := io.Pipe()
-	go func() { _ = w.CloseWithError(backup.Write(w, head, snap.Cluster.BackupKey, s.Rand, save)) }()
+	go func() {
+		err := backup.Write(w, head, snap.Cluster.BackupKey, s.Rand, save)
+		if err == nil {
+			s.backedUp.Store(head.Made.Unix())
+		}
+		_ = w.CloseWithError(err)
+	}()
 	return content, nil
+}
+
+// LastBackup returns when this manager last sent a whole backup. It is zero if there was none since the
+// manager's start.
+func (s *Server) LastBackup() time.Time {
+	if at := s.backedUp.Load(); at != 0 {
+		return time.Unix(at, 0)
+	}
+	return time.Time{}
 }
 
 // BackupKey returns the key that encrypts backups. It creates one if there is none, or if the

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"reflect"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -51,6 +52,7 @@ type Server struct {
 	past     eventLog
 	loads    loads
 	history  *history.Store
+	backedUp atomic.Int64 // see LastBackup; Unix time
 
 	removing sync.Mutex // held while a manager is removed or demoted: see mayLose
 }

@@ -59,6 +59,8 @@ type Engine struct {
 	outOfMemory sync.Map
 	attended    sync.Map     // IDs of the tasks that Attend has started
 	lastEvent   atomic.Int64 // when the last event that Watch received happened, Unix time in ns
+
+	dataDir atomic.Pointer[string] // see DataDir
 }
 
 // New returns an Engine without connecting to it.

@@ -32,6 +32,7 @@ func (e *Engine) Info(ctx context.Context) (api.NodeInfo, error) {
 	if err != nil {
 		return api.NodeInfo{}, wrap("docker info", err)
 	}
+	e.dataDir.Store(&res.Info.DockerRootDir)
 	info := api.NodeInfo{
 		OS:            res.Info.OSType,
 		Arch:          res.Info.Architecture,
@@ -47,6 +48,15 @@ func (e *Engine) Info(ctx context.Context) (api.NodeInfo, error) {
 	}
 	e.cfg.listVolumes(&info, volumes.Items)
 	return info, nil
+}
+
+// DataDir returns the engine's directory of images, containers and volumes, as of the last Info that
+// succeeded; "" before. It does not wait for the engine.
+func (e *Engine) DataDir() string {
+	if dir := e.dataDir.Load(); dir != nil {
+		return *dir
+	}
+	return ""
 }
 
 // drivers returns the known drivers and the installed plug-ins with a capability, sorted. Only this

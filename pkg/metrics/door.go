@@ -24,7 +24,7 @@ func (c *doorCollector) Collect(ch chan<- prometheus.Metric) {
 		return
 	}
 	for task, stats := range c.Doors() {
-		ch <- prometheus.MustNewConstMetric(doorConnections, prometheus.GaugeValue, float64(stats.Connections), string(task))
+		ch <- gauge(doorConnections, float64(stats.Connections), string(task))
 		durations := make(map[string]*api.DoorServiceUse)
 		for _, use := range stats.Services {
 			total := durations[use.Service]
@@ -38,7 +38,7 @@ func (c *doorCollector) Collect(ch chan<- prometheus.Metric) {
 				total.Buckets[min(i, len(api.DoorBuckets))] += n
 			}
 			total.Total += use.Total
-			ch <- prometheus.MustNewConstMetric(doorRequests, prometheus.CounterValue, float64(requests), use.Service, use.Class, string(task))
+			ch <- counter(doorRequests, float64(requests), use.Service, use.Class, string(task))
 		}
 		for service, use := range durations {
 			ch <- doorHistogram(use, service, string(task))
@@ -54,5 +54,5 @@ func doorHistogram(use *api.DoorServiceUse, labels ...string) prometheus.Metric 
 			buckets[api.DoorBuckets[i].Seconds()] = total
 		}
 	}
-	return prometheus.MustNewConstHistogram(doorDurations, total, use.Total.Seconds(), buckets, labels...)
+	return prometheus.MustNewConstHistogram(doorDurations, total, use.Total.Seconds(), buckets, asText(labels)...)
 }

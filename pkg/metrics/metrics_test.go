@@ -67,6 +67,11 @@ func sources() Sources {
 				{Service: "blog_web", Class: "5xx", Buckets: []uint64{0, 1, 0, 0, 0, 0, 0, 0, 0}, Total: time.Second},
 			}}}
 		},
+		Disks: func() map[string]api.DiskUsage {
+			return map[string]api.DiskUsage{"orch": {Path: "/var/lib/orch", Size: 1000, Free: 300}}
+		},
+		Certificate: func() (time.Time, time.Duration) { return time.Unix(5000, 0), time.Hour },
+		Manager:     func() Manager { return nil },
 	}
 }
 
@@ -126,6 +131,8 @@ func TestScrape(t *testing.T) {
 		"orch_backend_new_flows_total" + backend + " 3",
 		"orch_backend_packets_total" + backend + " 9",
 		`orch_build_info{version="1.2.3"} 1`,
+		`orch_disk_free_bytes{data="orch",path="/var/lib/orch"} 300`,
+		`orch_disk_size_bytes{data="orch",path="/var/lib/orch"} 1000`,
 		`orch_drops_total{reason="isolated"} 7`,
 		"orch_frontend_bytes_total" + frontend + " 1000",
 		"orch_frontend_handshake_seconds" + frontend + " 4 in 5 s: 1 up to 128µs, 3 up to 256µs, 3 up to 2.097152s",
@@ -135,6 +142,8 @@ func TestScrape(t *testing.T) {
 		`orch_http_request_seconds{service="blog_web",task="d"} 7 in 5 s: 1 up to 1ms, 4 up to 5ms, 4 up to 1m0s`,
 		`orch_http_requests_total{class="2xx",service="blog_web",task="d"} 6`,
 		`orch_http_requests_total{class="5xx",service="blog_web",task="d"} 1`,
+		"orch_node_certificate_expiry_timestamp_seconds{} 5000",
+		"orch_node_certificate_life_seconds{} 3600",
 		`orch_node_pair_bytes_total{from="n1",to="192.0.2.9",to_address="192.0.2.9"} 100`,
 		`orch_node_pair_bytes_total{from="n1",to="n2",to_address="192.0.2.2"} 900`,
 		`orch_node_pair_new_flows_total{from="n1",to="192.0.2.9",to_address="192.0.2.9"} 1`,
@@ -189,13 +198,31 @@ func TestScrapeEarly(t *testing.T) {
 	}
 }
 
+// Labels stay text, whatever users and containers have put in names.
+func TestOddLabels(t *testing.T) {
+	const odd = "a\"} 1\nb\\ <i>é\x1b[2J\r\xff\u202e"
+	const want = "a\"} 1\ufffdb\\ <i>é\ufffd[2J\ufffd\ufffd\ufffd"
+	src := sources()
+	src.Disks = func() map[string]api.DiskUsage { return map[string]api.DiskUsage{"orch": {Path: odd}} }
+	src.Dataplane = counted{Frontends: []dataplane.FrontendStats{{Service: odd}}}
+	src.Doors = func() map[api.TaskID]api.DoorStats {
+		return map[api.TaskID]api.DoorStats{"d": {Services: []api.DoorServiceUse{{Service: odd, Class: "2xx"}}}}
+	}
+	got := scrape(t, src)
+	for _, name := range []string{"disk_free_bytes", "frontend_bytes_total", "frontend_handshake_seconds", "http_requests_total", "http_request_seconds"} {
+		if list := lines(got["orch_"+name]); len(list) != 1 || !strings.Contains(list[0], fmt.Sprintf("=%q", want)) {
+			t.Errorf("%s: %q", name, list)
+		}
+	}
+}
+
 // docs/metrics.md lists each metric with its labels and help text.
 func TestDocumented(t *testing.T) {
 	text, err := os.ReadFile("../../docs/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, family := range scrape(t, sources()) {
+	for name, family := range scrape(t, withManager(newManager(t))) {
 		var labels []string
 		for _, l := range family.Metric[0].Label {
 			labels = append(labels, l.GetName())

@@ -44,6 +44,9 @@ func (m *member) info(ctx context.Context) api.NodeInfo {
 	info.NetworkModes, info.FrontDoor = true, true
 	info.Encryption = &api.Encryption{Lacks: encryption.lacks(), Keys: keys}
 	info.Datapath, info.Issuer, info.GossipRing = m.network.Describe(), id.Credentials().Issuer, api.GossipRingID(id.GossipRing())
+	if addr := m.metricsAt.Load(); addr != nil {
+		info.MetricsAddr = *addr
+	}
 	if g := m.manager.Load(); g != nil {
 		info.ElectionTimeout = g.replica.Raft.ElectionTimeout()
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/usage"
 )
@@ -44,10 +46,27 @@ func (m *member) containers() (map[api.TaskID]string, error) {
 	return containers, nil
 }
 
-func (m *member) diskList() []api.DiskUsage {
-	disk, err := usage.Disk(m.StateDir)
-	if err != nil {
-		return nil
+// disks returns the disks that can be read, by whose data they hold: "orch" or "engine".
+func (m *member) disks() map[string]api.DiskUsage {
+	disks := make(map[string]api.DiskUsage)
+	for data, dir := range map[string]string{"orch": m.StateDir, "engine": m.engine.DataDir()} {
+		if disk, err := usage.Disk(dir); err == nil {
+			disks[data] = disk
+		}
 	}
-	return []api.DiskUsage{disk}
+	return disks
+}
+
+// diskList is disks with each file system once.
+func (m *member) diskList() []api.DiskUsage {
+	disks := m.disks()
+	if sameDevice(disks["orch"].Path, disks["engine"].Path) {
+		delete(disks, "engine")
+	}
+	return api.Sorted(disks)
+}
+
+func sameDevice(a, b string) bool {
+	var x, y unix.Stat_t
+	return unix.Stat(a, &x) == nil && unix.Stat(b, &y) == nil && x.Dev == y.Dev
 }

@@ -14,14 +14,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/orch-dev/orch/consensus"
 	"github.com/orch-dev/orch/pkg/agent"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/docker"
 	"github.com/orch-dev/orch/pkg/door/keeper"
 	"github.com/orch-dev/orch/pkg/fence"
 	"github.com/orch-dev/orch/pkg/membership"
-	"github.com/orch-dev/orch/pkg/metrics"
 	"github.com/orch-dev/orch/pkg/node/identity"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/usage"
@@ -45,6 +43,8 @@ type member struct {
 	meter    *usage.Meter
 	manager  atomic.Pointer[manager] // nil on a worker
 	ending   sync.Once
+
+	metricsAt atomic.Pointer[string] // api.NodeInfo.MetricsAddr; nil during the start
 }
 
 func (n *node) newMember() *member {
@@ -305,23 +305,5 @@ func (m *member) serveAPI() error {
 			}
 		})
 	})
-	return nil
-}
-
-func (m *member) serveMetrics() error {
-	if m.MetricsAddr == "" {
-		return nil
-	}
-	l, err := net.Listen("tcp", m.MetricsAddr)
-	if err != nil {
-		return err
-	}
-	src := metrics.Sources{Node: m.self.Node, Version: m.Version, Dataplane: m.network, View: m.agent.View, Doors: m.doors.Stats, Raft: func() (stats consensus.Stats, ok bool) {
-		if g := m.manager.Load(); g != nil {
-			return g.replica.Raft.Stats(), true
-		}
-		return stats, false
-	}}
-	m.run("metrics", func(ctx context.Context) error { return metrics.Serve(ctx, l, src) })
 	return nil
 }

@@ -1,0 +1,210 @@
+# Alerts for orch clusters. Each cluster is one job, whose name starts with "orch".
+# docs/metrics.md explains the alerts. Thresholds and durations are yours to change.
+groups:
+  - name: orch
+    rules:
+      # All managers report the whole cluster. Take the one with the newest state, so that
+      # alerts neither double nor change when a manager is lost or cut off.
+      - record: orch:newest_manager
+        expr: topk by (job) (1, orch_cluster_index)
+      - record: orch:node_up
+        expr: max by (job, node, id, role) (label_replace(orch_node_up and on (job, instance) orch:newest_manager, "node", "$1", "hostname", "(.*)"))
+      - record: orch:service_wanted_tasks
+        expr: max by (job, stack, service) (orch_service_wanted_tasks and on (job, instance) orch:newest_manager)
+      - record: orch:service_running_tasks
+        expr: max by (job, stack, service) (orch_service_running_tasks and on (job, instance) orch:newest_manager)
+      - record: orch:service_crash_loops
+        expr: max by (job, stack, service) (orch_service_crash_loops and on (job, instance) orch:newest_manager)
+
+      # Managers and nodes
+      - alert: OrchNoTargets
+        expr: absent(up{job=~"orch.*"})
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Prometheus knows no node of an orch cluster'
+          description: 'No node answers at /targets, or the name of the job does not start with "orch".'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#there-is-no-leader
+      - alert: OrchNoLeader
+        expr: |
+          count by (job) (up{job=~"orch.*"})
+          unless on (job) (orch_cluster_has_leader == 1 or orch_raft_state{state="leader"} == 1)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: 'No manager of {{ $labels.job }} that Prometheus reaches has a leader'
+          description: 'Tasks and traffic go on, but nothing is replaced or deployed. Run `orch info` on a manager.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#there-is-no-leader
+      - alert: OrchQuorumAtRisk
+        expr: |
+          sum by (job) (orch:node_up{role="manager"}) <= floor(count by (job) (orch:node_up{role="manager"}) / 2) + 1
+          and on (job) orch:node_up{role="manager"} == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.job }} cannot lose another manager'
+          description: 'Only {{ $value }} managers are up. Bring the lost ones back, or replace them.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#replace-a-manager
+      - alert: OrchNodeDown
+        expr: max by (job, node) (orch:node_up == 0)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Node {{ $labels.node }} is down'
+          description: 'Its tasks move to other nodes where they can. Run `orch why {{ $labels.node }}`.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#a-node-is-down
+      - alert: OrchNodeNotScraped
+        expr: |
+          up{job=~"orch.*"} == 0
+          and on (job, node) min by (job, node) (orch:node_up) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Prometheus does not reach node {{ $labels.node }}'
+          description: 'The managers last saw the node as ready. A firewall may block {{ $labels.instance }}.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#a-node-is-down
+      - alert: OrchEngineSilent
+        expr: max by (job, node) (label_replace(orch_engine_up == 0 and on (job, instance) orch:newest_manager, "node", "$1", "hostname", "(.*)"))
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The Docker Engine of {{ $labels.node }} does not answer'
+          description: 'Tasks keep running there, but none can start or stop. Run `orch doctor`.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#a-node-is-down
+      - alert: OrchDiskFull
+        expr: min by (job, instance, node) (orch_disk_free_bytes / orch_disk_size_bytes) < 0.1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'A disk of {{ or $labels.node $labels.instance }} is almost full'
+          description: '{{ $value | humanizePercentage }} of the disk with the data of orch or of the Docker Engine is free.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#a-disk-is-full
+      - alert: OrchBackupOverdue
+        expr: time() - (max by (job) (max_over_time(orch_backup_timestamp_seconds[7d])) > 0) > 2 * 86400
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.job }} has no recent backup'
+          description: 'The last `orch cluster backup` was {{ $value | humanizeDuration }} ago.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#backup
+
+      # Services
+      - alert: OrchCrashLoop
+        expr: orch:service_crash_loops > 0
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Tasks of {{ $labels.service }} fail again and again'
+          description: 'Run `orch service logs {{ $labels.service }}`.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#a-task-does-not-run
+      - alert: OrchServiceDown
+        expr: |
+          orch:service_wanted_tasks > 0 and orch:service_running_tasks == 0
+          unless orch:service_crash_loops > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'No task of {{ $labels.service }} runs'
+          description: 'Run `orch why {{ $labels.service }}`.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#a-task-does-not-run
+      - alert: OrchTasksMissing
+        expr: |
+          orch:service_wanted_tasks - (orch:service_running_tasks > 0) > 0
+          unless orch:service_crash_loops > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.service }} lacks {{ $value }} of its tasks'
+          description: 'Run `orch why {{ $labels.service }}`.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#a-task-does-not-run
+      - alert: OrchUpdatePaused
+        expr: max by (job, stack, service) (orch_service_update_paused == 1 and on (job, instance) orch:newest_manager)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The update of {{ $labels.service }} is paused'
+          description: '`orch service inspect --pretty {{ $labels.service }}` shows the reason.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#an-update-stops
+
+      # Traffic
+      - alert: OrchClientsRefused
+        expr: |
+          sum by (job) (
+            rate(orch_verdicts_total{verdict="passed-no-backend"}[5m]) or rate(orch_drops_total{reason="no-backend"}[5m])
+          ) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Clients of {{ $labels.job }} call a service without a ready task'
+          description: '{{ $value | humanize }} packets a second are refused. `orch net ls --all` shows the ports without backends.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#clients-get-no-answer
+      - alert: OrchSlowConnections
+        expr: |
+          histogram_quantile(0.9, sum by (job, service, le) (rate(orch_frontend_handshake_seconds_bucket[5m]))) > 1
+          and sum by (job, service) (rate(orch_frontend_handshake_seconds_count[5m])) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Connections to {{ $labels.service }} open slowly'
+          description: 'More than a tenth of the TCP handshakes take over a second. Run `orch doctor`.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#clients-get-no-answer
+      - alert: OrchNetworkFault
+        expr: |
+          sum by (job, instance, node, reason) (
+            rate(orch_drops_total{reason=~"collision|in-clear|malformed|no-route|not-encrypted|rewrite|too-big"}[5m])
+          ) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ or $labels.node $labels.instance }} drops packets ({{ $labels.reason }})'
+          description: '`orch net drops` explains the reason and shows an example.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#clients-get-no-answer
+      - alert: OrchHTTPErrors
+        expr: |
+          sum by (job, service) (rate(orch_http_requests_total{class="5xx", service!=""}[5m])) > 0.1
+          and sum by (job, service) (rate(orch_http_requests_total{class="5xx"}[5m]))
+            / sum by (job, service) (rate(orch_http_requests_total[5m])) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'More than 5 % of the requests to {{ $labels.service }} fail'
+          description: 'Run `orch http ls` and `orch service logs {{ $labels.service }}`.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#clients-get-no-answer
+
+      # Certificates. orch renews them when a third of their life is left.
+      - alert: OrchNodeCertificateExpires
+        expr: orch_node_certificate_expiry_timestamp_seconds - time() < orch_node_certificate_life_seconds / 4
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The certificate of {{ or $labels.node $labels.instance }} is not renewed'
+          description: 'Other nodes refuse this one when its certificate has expired. Run `orch doctor` on it.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#a-node-is-refused
+      - alert: OrchCAExpires
+        expr: max by (job) (orch_ca_certificate_expiry_timestamp_seconds and on (job, instance) orch:newest_manager) - time() < 30 * 86400
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The certificate authority of {{ $labels.job }} expires within 30 days'
+          description: 'Replace it with `orch ca rotate`.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#a-node-is-refused
+      - alert: OrchHostCertificateExpires
+        expr: |
+          max by (job, host) (
+            (orch_http_certificate_expiry_timestamp_seconds > 0) - time() < clamp_max(orch_http_certificate_life_seconds / 6, 21 * 86400)
+            and on (job, instance) orch:newest_manager
+          )
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The certificate of {{ $labels.host }} expires soon, or has expired'
+          description: '`orch http ls` says why it is not renewed.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#clients-get-no-answer
+      - alert: OrchHostCertificateMissing
+        expr: max by (job, host) (orch_http_certificate_expiry_timestamp_seconds == 0 and on (job, instance) orch:newest_manager)
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.host }} has no certificate'
+          description: '`orch http ls` says what to do.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#clients-get-no-answer

@@ -1,0 +1,129 @@
+package metrics
+
+import (
+	"context"
+	"crypto/x509"
+	"fmt"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/orch-dev/orch/pkg/acme/certs"
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/orchestrator"
+)
+
+// Every manager reports these from its own copy of the state, so that they outlast the leader and the
+// quorum. Queries take them from the manager with the highest orch_cluster_index.
+var (
+	clusterIndex = describe("cluster_index", "Index of the state from which this manager reports the cluster.")
+	hasLeader    = describe("cluster_has_leader", "1 if this manager leads or knows the leader.")
+	lastBackup   = describe("backup_timestamp_seconds", "When this manager last sent a whole backup; 0 if it has sent none since its start.")
+
+	// The label "node" belongs to the target. Nodes can share a hostname.
+	nodeUp   = describe("node_up", "1 if the node is ready, 0 if it is down.", "hostname", "id", "role")
+	engineUp = describe("engine_up", "0 if the Docker Engine of a ready node has not answered for 30 s, else 1.", "hostname", "id")
+
+	wantedTasks  = describe("service_wanted_tasks", "Tasks of the service that should run now. Completed tasks of jobs do not count.", "service", "stack")
+	runningTasks = describe("service_running_tasks", "Tasks of the service that run, and are healthy if there is a health check.", "service", "stack")
+	crashLoops   = describe("service_crash_loops", "Replicas of the service that are in a crash loop.", "service", "stack")
+	updatePaused = describe("service_update_paused", "1 if an update or a rollback of the service is paused.", "service", "stack")
+
+	authorityExpiry = describe("ca_certificate_expiry_timestamp_seconds", "When the certificate of the authority that signs for nodes expires.")
+	hostExpiry      = describe("http_certificate_expiry_timestamp_seconds", "When the certificate of a host name expires; 0 if there is none yet.", "host")
+	hostLife        = describe("http_certificate_life_seconds", "How long this certificate was valid at its issue.", "host")
+)
+
+// clusterCollector reads a manager's copy of the cluster's state.
+type clusterCollector struct{ Sources }
+
+func (*clusterCollector) Describe(chan<- *prometheus.Desc) {} // empty: the registry accepts any metrics
+
+func (c *clusterCollector) Collect(ch chan<- prometheus.Metric) {
+	manager := c.Manager()
+	if manager == nil {
+		return
+	}
+	ch <- flag(hasLeader, manager.HasLeader())
+	ch <- timestamp(lastBackup, manager.LastBackup())
+	snap := manager.Snapshot()
+	if snap.Cluster == nil {
+		return
+	}
+	for _, collect := range []func(chan<- prometheus.Metric, Manager, *api.Snapshot) error{collectServices, collectHosts, collectAuthority} {
+		if err := collect(ch, manager, snap); err != nil {
+			ch <- prometheus.NewInvalidMetric(clusterIndex, err)
+			return // without the index, queries choose another manager
+		}
+	}
+	for _, n := range snap.Nodes {
+		ch <- flag(nodeUp, n.State == api.NodeReady, n.Hostname, string(n.ID), string(n.Role))
+		if n.State == api.NodeReady {
+			ch <- flag(engineUp, !n.Info.EngineSilent, n.Hostname, string(n.ID))
+		}
+	}
+	ch <- gauge(clusterIndex, float64(snap.Index))
+}
+
+// collectServices reports the numbers of `orch service ls`.
+func collectServices(ch chan<- prometheus.Metric, manager Manager, snap *api.Snapshot) error {
+	list, err := manager.Services(context.Background(), &api.ServicesRequest{})
+	if err != nil {
+		return fmt.Errorf("list services: %w", err)
+	}
+	tasksOf := make(map[api.ServiceID][]*api.Task)
+	for _, t := range snap.Tasks {
+		tasksOf[t.ServiceID] = append(tasksOf[t.ServiceID], t)
+	}
+	now := time.Now()
+	for i := range list.Services {
+		svc, status := &list.Services[i].Service, &list.Services[i].Status
+		if svc.Spec.Task.Attended != nil {
+			continue // `orch run`: a new name each time, and its user sees the result
+		}
+		wanted := max(0, status.Desired-status.Completed)
+		if svc.Spec.Mode.Job() {
+			wanted = min(wanted, status.MaxConcurrent)
+		}
+		labels := []string{svc.Spec.Name, svc.Stack}
+		ch <- gauge(wantedTasks, float64(wanted), labels...)
+		ch <- gauge(runningTasks, float64(status.Running), labels...)
+		ch <- gauge(crashLoops, float64(orchestrator.CrashLoops(svc, tasksOf[svc.ID], now)), labels...)
+		ch <- flag(updatePaused, svc.Update.Paused(), labels...)
+	}
+	return nil
+}
+
+// collectHosts reports the certificates of `orch http ls`.
+func collectHosts(ch chan<- prometheus.Metric, manager Manager, snap *api.Snapshot) error {
+	list, err := manager.Routes(context.Background(), &api.Empty{})
+	if err != nil {
+		return fmt.Errorf("list host names: %w", err)
+	}
+	secrets, seen := snap.NewestSecrets(), make(map[string]bool)
+	for _, route := range list.Routes {
+		if route.Certificate == nil || seen[route.Host] { // the paths of a host share a certificate
+			continue
+		}
+		seen[route.Host] = true
+		var from, until time.Time
+		if secret := route.Certificate.Secret; secret == "" {
+			state := certs.State(snap, route.Host)
+			from, until = state.NotBefore, state.NotAfter
+		} else if leaf := certs.ReadOwn(secret, secrets[secret]).Leaf; leaf != nil {
+			from, until = leaf.NotBefore, leaf.NotAfter
+		}
+		ch <- timestamp(hostExpiry, until, route.Host)
+		ch <- gauge(hostLife, until.Sub(from).Seconds(), route.Host)
+	}
+	return nil
+}
+
+func collectAuthority(ch chan<- prometheus.Metric, _ Manager, snap *api.Snapshot) error {
+	certificate, err := x509.ParseCertificate(snap.Cluster.Issuer().Certificate)
+	if err != nil {
+		return fmt.Errorf("read the authority's certificate: %w", err)
+	}
+	ch <- timestamp(authorityExpiry, certificate.NotAfter)
+	return nil
+}

@@ -1,0 +1,126 @@
+package metrics
+
+import (
+	"net/netip"
+	"strconv"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/dataplane"
+)
+
+var (
+	frontendLabels = []string{"service", "frontend", "port", "protocol"}
+	pairLabels     = []string{"from", "to", "to_address"} // nodes can share a hostname
+	backendLabels  = []string{"service", "frontend", "port", "protocol", "backend", "backend_port"}
+
+	frontendPackets = describe("frontend_packets_total", "Packets from clients to a frontend, received by this node.", frontendLabels...)
+	frontendBytes   = describe("frontend_bytes_total", "Bytes of these packets, including IP headers.", frontendLabels...)
+	frontendFlows   = describe("frontend_new_flows_total", "New flows to a frontend, received by this node.", frontendLabels...)
+	backendPackets  = describe("backend_packets_total", "Packets that this node forwarded to a backend of a frontend.", backendLabels...)
+	backendBytes    = describe("backend_bytes_total", "Bytes of these packets, including IP headers.", backendLabels...)
+	backendFlows    = describe("backend_new_flows_total", "New flows that this node assigned to a backend.", backendLabels...)
+	handshakes      = describe("frontend_handshake_seconds", "Duration of TCP handshakes with clients through this node: from the SYN to the client's first acknowledgment.", frontendLabels...)
+	pairPackets     = describe("node_pair_packets_total", "Packets from clients, by the node that received them and the node of the backend.", pairLabels...)
+	pairBytes       = describe("node_pair_bytes_total", "Bytes of these packets, including IP headers.", pairLabels...)
+	pairFlows       = describe("node_pair_new_flows_total", "New flows, by the node that received them and the node of the backend.", pairLabels...)
+	drops           = describe("drops_total", "Packets that the data plane dropped, by reason.", "reason")
+	verdicts        = describe("verdicts_total", "Packets that the data plane did not drop, by what happened to them.", "verdict")
+)
+
+// dataplaneCollector reads the data plane's counters from the kernel.
+type dataplaneCollector struct{ Sources }
+
+func (*dataplaneCollector) Describe(chan<- *prometheus.Desc) {} // empty: the registry accepts any metrics
+
+func (c *dataplaneCollector) Collect(ch chan<- prometheus.Metric) {
+	stats, err := c.Dataplane.Stats()
+	if err != nil {
+		ch <- prometheus.NewInvalidMetric(drops, err)
+		return
+	}
+	count := func(d *prometheus.Desc, v uint64, labels ...string) {
+		ch <- counter(d, float64(v), labels...)
+	}
+	for _, f := range stats.Frontends {
+		labels := append([]string{f.Service}, frontendOf(f.FrontendKey)...)
+		count(frontendPackets, f.Packets, labels...)
+		count(frontendBytes, f.Bytes, labels...)
+		count(frontendFlows, f.Flows, labels...)
+		ch <- handshakeHistogram(f.Handshakes, labels)
+	}
+	for _, b := range stats.Backends {
+		labels := append([]string{b.Service}, frontendOf(b.Frontend)...)
+		labels = append(labels, b.Addr.String(), strconv.Itoa(int(b.Port)))
+		count(backendPackets, b.Packets, labels...)
+		count(backendBytes, b.Bytes, labels...)
+		count(backendFlows, b.Flows, labels...)
+	}
+	names := c.hostnames()
+	for _, p := range stats.Pairs {
+		labels := []string{names.self, names.of(p.Node), p.Node.String()}
+		count(pairPackets, p.Packets, labels...)
+		count(pairBytes, p.Bytes, labels...)
+		count(pairFlows, p.Flows, labels...)
+	}
+	for reason, n := range stats.Drops {
+		count(drops, n.Packets, reason)
+	}
+	for verdict, n := range stats.Verdicts {
+		count(verdicts, n.Packets, verdict)
+	}
+}
+
+// handshakeHistogram converts counts to the cumulative buckets of Prometheus.
+func handshakeHistogram(h dataplane.Handshakes, labels []string) prometheus.Metric {
+	buckets, total := make(map[float64]uint64), uint64(0)
+	for i, n := range h.Counts {
+		if total += n; i < len(h.Counts)-1 {
+			buckets[(dataplane.HandshakeLeast << i).Seconds()] = total
+		}
+	}
+	return prometheus.MustNewConstHistogram(handshakes, total, h.Total.Seconds(), buckets, asText(labels)...)
+}
+
+// hostnames has the nodes' names by address.
+type hostnames struct {
+	self   string
+	byAddr map[netip.Addr]string
+}
+
+func (s Sources) hostnames() hostnames {
+	h := hostnames{self: string(s.Node), byAddr: make(map[netip.Addr]string)}
+	view := s.View()
+	if view == nil {
+		return h
+	}
+	for _, n := range view.Nodes {
+		h.byAddr[n.Addr] = n.Hostname
+		if n.ID == s.Node {
+			h.self = n.Hostname
+		}
+	}
+	return h
+}
+
+// of returns a node's name, or its address if the node is unknown.
+func (h hostnames) of(addr netip.Addr) string {
+	if name, ok := h.byAddr[addr]; ok {
+		return name
+	}
+	return addr.String()
+}
+
+// frontendOf returns the labels of a frontend: address ("any" for all addresses of the node),
+// port and protocol. The last two are empty for a virtual IP, which accepts all ports.
+func frontendOf(k api.FrontendKey) []string {
+	if k.Virtual() {
+		return []string{k.Addr.String(), "", ""}
+	}
+	addr := "any"
+	if k.Addr.IsValid() && !k.Addr.IsUnspecified() {
+		addr = k.Addr.String()
+	}
+	return []string{addr, strconv.Itoa(int(k.Port)), string(k.Protocol)}
+}

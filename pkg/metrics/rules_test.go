@@ -1,0 +1,287 @@
+package metrics
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const rulesFile = "../../packaging/prometheus/orch-rules.yml"
+
+// samples are the values of series, one a minute for an hour from Unix time 0. The key is NAME{LABELS}.
+type samples map[string]string
+
+// on sets a series on nodes. Values are a constant, or in promtool's notation.
+func (s samples) on(nodes, name, labels, values string) {
+	if !strings.Contains(values, "x") {
+		values += "x60"
+	}
+	for node := range strings.FieldsSeq(nodes) {
+		s[fmt.Sprintf(`%s{job="orch",instance="%s:9477",node=%q,%s}`, name, node, node, labels)] = values
+	}
+}
+
+// unreachable ends the series of a node after ten minutes.
+func (s samples) unreachable(node string) {
+	for series, values := range s {
+		if strings.Contains(series, fmt.Sprintf("node=%q", node)) {
+			s[series] = strings.Replace(values, "x60", "x10 stale", 1)
+		}
+	}
+	s.on(node, "up", "", "1x10 0x50")
+}
+
+const (
+	managers = "n1 n2 n3"
+	everyone = "n1 n2 n3 n4"
+	web      = `service="blog_web",stack="blog"`
+	host     = `host="example.com"`
+	day      = 86400
+)
+
+func nodeLabels(name, role string) string {
+	return fmt.Sprintf("hostname=%q,id=%q,role=%q", name, name, role)
+}
+
+// healthy is a cluster without a fault. Of managers with equal states, n1 is slightly ahead.
+func healthy() samples {
+	s := samples{}
+	s.on(everyone, "up", "", "1")
+	s.on(everyone, "orch_disk_size_bytes", `data="orch"`, "100")
+	s.on(everyone, "orch_disk_free_bytes", `data="orch"`, "11")
+	s.on(everyone, "orch_node_certificate_expiry_timestamp_seconds", "", fmt.Sprint(29*day))
+	s.on(everyone, "orch_node_certificate_life_seconds", "", fmt.Sprint(90*day))
+	s.on(everyone, "orch_drops_total", `reason="isolated"`, "0+600x60")
+	s.on(everyone, "orch_http_requests_total", `service="blog_web",class="2xx"`, "0+600x60")
+	s.on(everyone, "orch_http_requests_total", `service="blog_web",class="5xx"`, "0+12x60")
+	s.on(everyone, "orch_frontend_handshake_seconds_count", `service="blog_web"`, "0+600x60")
+	for _, le := range []string{"0.524288", "1.048576", "2.097152", "+Inf"} {
+		s.on(everyone, "orch_frontend_handshake_seconds_bucket", `service="blog_web",le="`+le+`"`, "0+600x60")
+	}
+	s.on("n1", "orch_cluster_index", "", "101+10x60")
+	s.on("n2 n3", "orch_cluster_index", "", "100+10x60")
+	s.on(managers, "orch_cluster_has_leader", "", "1")
+	s.on(managers, "orch_backup_timestamp_seconds", "", "0")
+	for name := range strings.FieldsSeq(managers) {
+		s.on(managers, "orch_node_up", nodeLabels(name, "manager"), "1")
+	}
+	s.on(managers, "orch_node_up", nodeLabels("n4", "worker"), "1")
+	s.on(managers, "orch_engine_up", `hostname="n4"`, "1")
+	s.on(managers, "orch_service_wanted_tasks", web, "3")
+	s.on(managers, "orch_service_running_tasks", web, "3")
+	s.on(managers, "orch_service_crash_loops", web, "0")
+	s.on(managers, "orch_service_update_paused", web, "0")
+	s.on(managers, "orch_ca_certificate_expiry_timestamp_seconds", "", fmt.Sprint(31*day))
+	s.on(managers, "orch_http_certificate_expiry_timestamp_seconds", host, fmt.Sprint(29*day))
+	s.on(managers, "orch_http_certificate_life_seconds", host, fmt.Sprint(90*day))
+	return s
+}
+
+// fault is a change to the healthy cluster with all alerts that fire after an hour, as NAME or NAME:NODE.
+type fault struct {
+	name   string
+	change func(samples)
+	want   string
+	steady bool // they fire from the fifth minute on without a break
+	days   int  // look after so many days instead
+}
+
+var faults = []fault{
+	{name: "none", change: func(samples) {}},
+	{name: "no targets", change: func(s samples) { clear(s) }, want: "OrchNoTargets"},
+	{name: "worker lost", want: "OrchNodeDown:n4", change: func(s samples) {
+		s.unreachable("n4")
+		s.on(managers, "orch_node_up", nodeLabels("n4", "worker"), "1x10 0x50")
+	}},
+	{name: "leader lost", want: "OrchNodeDown:n1 OrchQuorumAtRisk", change: func(s samples) {
+		s.unreachable("n1")
+		s.on("n2 n3", "orch_node_up", nodeLabels("n1", "manager"), "1x10 0x50")
+	}},
+	{name: "one of five managers lost", want: "OrchNodeDown:n6", change: func(s samples) {
+		s.on(managers, "orch_node_up", nodeLabels("n5", "manager"), "1")
+		s.on(managers, "orch_node_up", nodeLabels("n6", "manager"), "0")
+	}},
+	{name: "a manager is cut off with an old state", change: func(s samples) {
+		s.on("n3", "orch_cluster_index", "", "50")
+		s.on("n3", "orch_cluster_has_leader", "", "0")
+		s.on("n3", "orch_service_running_tasks", web, "0")
+		s.on("n3", "orch_node_up", nodeLabels("n4", "worker"), "0")
+	}},
+	{name: "quorum lost", want: "OrchNoLeader OrchNodeNotScraped:n1 OrchNodeNotScraped:n2", change: func(s samples) {
+		s.unreachable("n1")
+		s.unreachable("n2")
+		s.on("n3", "orch_cluster_has_leader", "", "1x10 0x50")
+	}},
+	{name: "all managers lost", want: "OrchNoLeader", change: func(s samples) {
+		for name := range strings.FieldsSeq(managers) {
+			s.unreachable(name)
+		}
+	}},
+	{name: "managers of an older version", change: func(s samples) {
+		clear(s)
+		s.on(everyone, "up", "", "1")
+		s.on("n1", "orch_raft_state", `state="leader"`, "1")
+	}},
+	{name: "firewall", want: "OrchNodeNotScraped:n4", change: func(s samples) { s.unreachable("n4") }},
+	{name: "a removed node is still in an old list", change: func(s samples) { s.on("n9", "up", "", "0") }},
+	{name: "engine", want: "OrchEngineSilent:n4", change: func(s samples) { s.on(managers, "orch_engine_up", `hostname="n4"`, "0") }},
+	{name: "one full disk for orch and engine", want: "OrchDiskFull:n2", change: func(s samples) {
+		s.on("n2", "orch_disk_free_bytes", `data="orch"`, "9")
+		s.on("n2", "orch_disk_free_bytes", `data="engine"`, "9")
+		s.on("n2", "orch_disk_size_bytes", `data="engine"`, "100")
+	}},
+	{name: "backup", days: 1, change: backedUp},
+	{name: "backup overdue", days: 3, want: "OrchBackupOverdue", change: backedUp},
+	{name: "crash loop, and the newest manager stops reporting", want: "OrchCrashLoop", steady: true, change: func(s samples) {
+		s.on(managers, "orch_service_running_tasks", web, "0x20 2x40")
+		s.on(managers, "orch_service_crash_loops", web, "1")
+		s.unreachable("n1")
+		s.on("n1", "up", "", "1")
+	}},
+	{name: "no task", want: "OrchServiceDown", change: func(s samples) { s.on(managers, "orch_service_running_tasks", web, "0") }},
+	{name: "few tasks", want: "OrchTasksMissing", change: func(s samples) { s.on(managers, "orch_service_running_tasks", web, "2") }},
+	{name: "scaled to zero", change: func(s samples) {
+		s.on(managers, "orch_service_running_tasks", web, "0")
+		s.on(managers, "orch_service_wanted_tasks", web, "0")
+	}},
+	{name: "paused", want: "OrchUpdatePaused", change: func(s samples) { s.on(managers, "orch_service_update_paused", web, "1") }},
+	{name: "refused at a port", want: "OrchClientsRefused", change: func(s samples) {
+		s.on("n1", "orch_verdicts_total", `verdict="passed-no-backend"`, "0+60x60")
+	}},
+	{name: "refused at a virtual IP", want: "OrchClientsRefused", change: func(s samples) {
+		s.on("n1", "orch_verdicts_total", `verdict="passed-no-backend"`, "0")
+		s.on("n1", "orch_drops_total", `reason="no-backend"`, "0+60x60")
+	}},
+	{name: "slow handshakes", want: "OrchSlowConnections", change: func(s samples) {
+		for _, le := range []string{"0.524288", "1.048576"} {
+			s.on(everyone, "orch_frontend_handshake_seconds_bucket", `service="blog_web",le="`+le+`"`, "0+480x60")
+		}
+	}},
+	{name: "drops", want: "OrchNetworkFault:n2", change: func(s samples) { s.on("n2", "orch_drops_total", `reason="no-route"`, "0+60x60") }},
+	{name: "errors", want: "OrchHTTPErrors", change: func(s samples) {
+		s.on(everyone, "orch_http_requests_total", `service="blog_web",class="5xx"`, "0+60x60")
+	}},
+	{name: "node certificate", want: "OrchNodeCertificateExpires:n4", change: func(s samples) {
+		s.on("n4", "orch_node_certificate_expiry_timestamp_seconds", "", fmt.Sprint(22*day))
+	}},
+	{name: "authority", want: "OrchCAExpires", change: func(s samples) {
+		s.on(managers, "orch_ca_certificate_expiry_timestamp_seconds", "", fmt.Sprint(29*day))
+	}},
+	{name: "host certificate", want: "OrchHostCertificateExpires", change: hostCertificate(14, 90)},
+	{name: "host certificate for six days", change: hostCertificate(2, 6)},
+	{name: "host certificate for a year", change: hostCertificate(30, 365)},
+	{name: "no host certificate", want: "OrchHostCertificateMissing", change: hostCertificate(0, 0)},
+}
+
+// backedUp has one backup, by a manager that restarts later.
+func backedUp(s samples) {
+	clear(s)
+	s.on("n1", "up", "", "1x5000")
+	s.on("n1", "orch_cluster_has_leader", "", "1x5000")
+	s.on("n1", "orch_backup_timestamp_seconds", "", "0x9 600x9 0x5000")
+}
+
+func hostCertificate(daysLeft, daysOfLife int) func(samples) {
+	return func(s samples) {
+		s.on(managers, "orch_http_certificate_expiry_timestamp_seconds", host, fmt.Sprint(daysLeft*day))
+		s.on(managers, "orch_http_certificate_life_seconds", host, fmt.Sprint(daysOfLife*day))
+	}
+}
+
+type object = map[string]any
+
+// test returns the fault as a test of promtool.
+func (f fault) test() object {
+	s := healthy()
+	f.change(s)
+	var input, want []object
+	for _, series := range slices.Sorted(maps.Keys(s)) {
+		input = append(input, object{"series": series, "values": s[series]})
+	}
+	query, value := `ALERTS{alertstate="firing"}`, 1
+	if f.steady {
+		query, value = "count_over_time("+query+"[55m30s])", 56
+	}
+	for alert := range strings.FieldsSeq(f.want) {
+		labels := fmt.Sprintf("{alertname=%q}", alert)
+		if name, node, ok := strings.Cut(alert, ":"); ok {
+			labels = fmt.Sprintf("{alertname=%q,node=%q}", name, node)
+		}
+		want = append(want, object{"labels": labels, "value": value})
+	}
+	return object{"name": f.name, "interval": "1m", "input_series": input, "promql_expr_test": []object{
+		{"expr": "sum by (alertname, node) (" + query + ")", "eval_time": fmt.Sprintf("%dd1h", f.days), "exp_samples": want},
+	}}
+}
+
+func promtool(t *testing.T, args ...string) {
+	t.Helper()
+	if out, err := exec.CommandContext(t.Context(), "promtool", args...).CombinedOutput(); err != nil {
+		t.Errorf("promtool %s (`make deps` installs it): %v\n%s", strings.Join(args, " "), err, out)
+	}
+}
+
+// Each fault raises its alerts and no others, with the rules' real durations.
+func TestRules(t *testing.T) {
+	promtool(t, "check", "config", "../../packaging/prometheus/prometheus.yml")
+	rules, err := filepath.Abs(rulesFile)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, f := range faults {
+		t.Run(f.name, func(t *testing.T) {
+			interval := "1m"
+			if f.days > 0 {
+				interval = "30m"
+			}
+			text, err := json.Marshal(object{"rule_files": []string{rules}, "evaluation_interval": interval, "tests": []object{f.test()}})
+			if err != nil {
+				t.Fatal(err)
+			}
+			file := filepath.Join(t.TempDir(), "test.yml")
+			if err := os.WriteFile(file, text, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			promtool(t, "test", "rules", file)
+		})
+	}
+}
+
+func read(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+// Each alert is tested above, is in the manual, and links to a section of the on-call page.
+func TestRulesAreDocumented(t *testing.T) {
+	manual, anchors := read(t, "../../docs/metrics.md"), map[string]bool{}
+	for line := range strings.Lines(read(t, "../../docs/on-call.md")) {
+		if title, ok := strings.CutPrefix(strings.TrimSpace(line), "## "); ok {
+			anchors[strings.ReplaceAll(strings.ToLower(title), " ", "-")] = true
+		}
+	}
+	link := regexp.MustCompile(`runbook_url: https://\S+/docs/on-call.md#(\S+)`)
+	for _, rule := range strings.Split(read(t, rulesFile), "- alert: ")[1:] {
+		name, _, _ := strings.Cut(rule, "\n")
+		if to := link.FindStringSubmatch(rule); to == nil || !anchors[to[1]] {
+			t.Errorf("%s links to no section of docs/on-call.md: %q", name, to)
+		}
+		if !strings.Contains(manual, "`"+name+"`") {
+			t.Errorf("docs/metrics.md does not have %s", name)
+		}
+		if !slices.ContainsFunc(faults, func(f fault) bool { return strings.Contains(f.want, name) }) {
+			t.Errorf("no fault raises %s", name)
+		}
+	}
+}
