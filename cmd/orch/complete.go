@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
@@ -30,7 +31,7 @@ var existing = map[string]func(cmd *cobra.Command, c *cli) ([]string, error){
 	},
 	"TASK": func(cmd *cobra.Command, c *cli) ([]string, error) {
 		list, err := tasks(cmd, c, &api.TasksRequest{})
-		return namesOf(list, taskName), err
+		return namesOf(list, overview.TaskName), err
 	},
 	"STACK": func(cmd *cobra.Command, c *cli) ([]string, error) {
 		res, err := call[api.StackList](cmd, c, api.ProcStacks, &api.Empty{})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/dockerview"
+	"github.com/orch-dev/orch/pkg/overview"
 )
 
 // filter is a key of --filter for a list of T.
@@ -57,7 +58,7 @@ var serviceFilters = []filter[api.ServiceEntry]{
 }
 
 var taskFilters = []filter[api.TaskEntry]{
-	byPrefix("name", taskName),
+	byPrefix("name", overview.TaskName),
 	byPrefix("id", func(t *api.TaskEntry) string { return string(t.ID) }),
 	{key: "node", matches: func(t *api.TaskEntry, v string) bool {
 		return t.NodeName == v || strings.HasPrefix(string(t.NodeID), v)
