@@ -17,6 +17,8 @@ type NodeFacts struct {
 	Features []Feature `json:"features"`
 	Refused  string    `json:"refused,omitempty"` // as in Info; if set, there are no Peers
 
+	Certificate *Validity `json:"certificate,omitempty"` // the node's own; nil from version 71dcfa0
+
 	Attachments []Attachment `json:"attachments"` // by device
 	PinDir      string       `json:"pinDir"`
 	PinsInBPFFS bool         `json:"pinsInBPFFS"`
@@ -44,6 +46,13 @@ type NodeFacts struct {
 	// FirewallError is why the firewall could not be tested.
 	FirewallError string `json:"firewallError,omitempty"`
 	EngineError   string `json:"engineError,omitempty"` // why the Docker Engine does not answer
+	// EngineHangs: the engine's socket accepts connections, but a request timed out.
+	EngineHangs bool `json:"engineHangs,omitempty"`
+
+	// Tasks are the tasks that get clients and have a network namespace of their own. TasksSeen is
+	// false if the node could not look.
+	Tasks     []TaskFacts `json:"tasks,omitempty"`
+	TasksSeen bool        `json:"tasksSeen,omitempty"`
 
 	Fsync      time.Duration `json:"fsync"` // mean duration of a small synchronous write to the state directory
 	FsyncError string        `json:"fsyncError,omitempty"`
@@ -53,6 +62,56 @@ type NodeFacts struct {
 	Published []uint16    `json:"published,omitempty"` // the cluster's ports on this node
 
 	Clock *ClockDifference `json:"clock,omitempty"` // measured by the asking manager
+	// HostNames are about the whole cluster. The asking manager adds them to one node's facts.
+	HostNames []HostNameFacts `json:"hostNames,omitempty"`
+}
+
+// Validity is how long a certificate is valid, by the clock of the node that reports it.
+type Validity struct {
+	Ends time.Time     `json:"ends"`
+	Left time.Duration `json:"left"` // negative after the end
+	Life time.Duration `json:"life"` // from start to end
+}
+
+// HostNameFacts describe the certificate of a host name of the front door.
+type HostNameFacts struct {
+	Host        string    `json:"host"`
+	Service     string    `json:"service"`
+	Secret      string    `json:"secret,omitempty"`      // has a user's own certificate
+	Certificate *Validity `json:"certificate,omitempty"` // nil: there is none
+	// Problem is why the secret's certificate is of no use, or why the last order has failed.
+	Problem string `json:"problem,omitempty"`
+}
+
+// TaskFacts describe the TCP servers of a task.
+type TaskFacts struct {
+	Name    string      `json:"name"`
+	Service string      `json:"service"`
+	Ports   []PortFacts `json:"ports,omitempty"` // by number
+}
+
+// StallTime is the age from which a connection without progress counts in PortFacts.
+const StallTime = 5 * time.Second
+
+// PortFacts are the kernel's view of the clients of a listening TCP port.
+type PortFacts struct {
+	Port uint16 `json:"port"`
+	// Unread: the program has not accepted the connection, or has neither read nor sent anything
+	// although the client has sent data.
+	Unread Stalled `json:"unread,omitzero"`
+	// Waiting: the client was the last to send data. That is normal for long polls, and for
+	// protocols without responses.
+	Waiting Stalled `json:"waiting,omitzero"`
+	// Abandoned: the same, and then the client closed its end. The program has not closed its own.
+	Abandoned Stalled `json:"abandoned,omitzero"`
+	Full      bool    `json:"full,omitempty"`  // the accept queue: the kernel drops new connections
+	Sends     bool    `json:"sends,omitempty"` // the program has sent data on an open connection within StallTime
+}
+
+// Stalled counts connections without progress.
+type Stalled struct {
+	Count   int           `json:"count"`
+	Longest time.Duration `json:"longest"`
 }
 
 // Blocked is traffic that a node needs and that the node's own firewall drops.
@@ -103,6 +162,7 @@ type Attachment struct {
 type TaskLink struct {
 	Device string `json:"device"`
 	MTU    int    `json:"mtu"`
+	Task   string `json:"task,omitempty"` // name; empty if unknown
 }
 
 // PeerFacts are the results of a node's tests of its path to another node. Errors are empty where

@@ -87,7 +87,8 @@ type connection struct {
 	addr          netip.Addr // local
 	port          uint16     // local
 	peer          netip.Addr
-	unread, unack uint32        // bytes
+	unread, unack uint32        // bytes; of a listener: connections in the accept queue, and its limit
+	owned         bool          // a process has the socket; false in the accept queue
 	sent, heard   time.Duration // time since data were last sent and received
 	spoken        bool          // the client has sent data
 	in, out       uint64        // bytes received and sent
@@ -226,6 +227,7 @@ func parseConnection(m []byte) (connection, bool) {
 		port:   binary.BigEndian.Uint16(m[4:]),
 		unread: binary.NativeEndian.Uint32(m[56:]),
 		unack:  binary.NativeEndian.Uint32(m[60:]),
+		owned:  binary.NativeEndian.Uint32(m[68:]) != 0, // the inode
 	}
 	if m[0] == unix.AF_INET {
 		c.addr, c.peer = netip.AddrFrom4([4]byte(m[8:12])), netip.AddrFrom4([4]byte(m[24:28]))
