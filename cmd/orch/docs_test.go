@@ -133,7 +133,7 @@ var (
 	fenced = regexp.MustCompile("(?s)```text\n.*?```")
 )
 
-// Each command in the docs exists, with its flags.
+// Each command in the docs and in the advice of orch doctor exists, with its flags.
 func TestDocsNameRealCommands(t *testing.T) {
 	pages, err := filepath.Glob("../../docs/*.md")
 	if err != nil || len(pages) < 10 {
@@ -142,6 +142,11 @@ func TestDocsNameRealCommands(t *testing.T) {
 	pages = slices.DeleteFunc(pages, func(page string) bool { // generated, and results with the name of orch
 		return filepath.Base(page) == "commands.md" || filepath.Base(page) == "benchmarks.md"
 	})
+	advice, err := filepath.Glob("../../pkg/doctor/*.go")
+	if err != nil || len(advice) == 0 {
+		t.Fatalf("the source of orch doctor: %v", err)
+	}
+	pages = append(pages, advice...)
 	count := 0
 	for _, page := range append(pages, "../../README.md", "../../CONTRIBUTING.md") {
 		text, err := os.ReadFile(page)

@@ -17,11 +17,14 @@ func newDoctorCommand(c *cli) *cobra.Command {
 		Use:   "doctor",
 		Short: "Check every node and the network between them",
 		Long: `Check every node and the network between them: kernel features, attached eBPF programs, open ports,
-full-size packets, firewall, clock, Docker Engine and disk. Nothing is changed. Each finding is ok,
-warn or fail, and the exit status is 1 if any is fail.`,
+full-size packets, firewall, clock, Docker Engine, disk, tasks that do not answer, and the
+certificates of nodes and host names. Nothing is changed, and nothing is sent to tasks.
+
+Each finding is ok, warn or fail, and the exit status is 1 if any is fail. Each fault has a command
+that mends it, and a section of the on-call page.`,
 		Args: noArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := checkWorkerAlone(cmd, c, s); err != nil {
+			if err := checkAlone(cmd, c, s); err != nil {
 				return err
 			}
 			answers, err := gather[api.NodeFacts](cmd, c, s, api.ProcDiagnose, api.ProcAskDiagnose, &api.Empty{})
@@ -45,20 +48,24 @@ warn or fail, and the exit status is 1 if any is fail.`,
 	return cmd
 }
 
-// checkWorkerAlone limits the scope to this machine if it is a worker. Workers cannot ask other nodes.
-// A closed firewall may also keep the managers from asking this node, and only this node knows the
-// rule.
-func checkWorkerAlone(cmd *cobra.Command, c *cli, s *scope) error {
+// checkAlone limits the scope to this machine if it cannot ask other nodes: it is a worker, or the
+// cluster refuses it. A closed firewall may also keep the managers from asking this node, and only this
+// node knows the rule.
+func checkAlone(cmd *cobra.Command, c *cli, s *scope) error {
 	remote, err := c.remote()
 	if err != nil || remote || s.node != "" || cmd.Flags().Changed("all") || cmd.Flags().Changed("consistent") {
 		return err
 	}
 	info, err := call[api.Info](cmd, c, api.ProcInfo, &api.Empty{})
-	if err != nil || info.Node.Role != api.RoleWorker {
+	if err != nil || info.Node.Role != api.RoleWorker && info.Refused == "" {
 		return err
 	}
 	s.all = false
-	_, err = fmt.Fprintln(cmd.ErrOrStderr(), "orch: this node is a worker and checks only itself; run orch doctor on a manager to check all nodes")
+	note := "this node is a worker and checks only itself; run orch doctor on a manager to check all nodes"
+	if info.Refused != "" {
+		note = "the cluster refuses this node, so it checks only itself"
+	}
+	_, err = fmt.Fprintln(cmd.ErrOrStderr(), "orch: "+note)
 	return err
 }
 
@@ -70,7 +77,7 @@ func printFindings(out io.Writer, findings []doctor.Finding) error {
 		count[f.Level]++
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", f.Node, f.Level, f.Check, f.Found)
 		if f.Do != "" {
-			fmt.Fprintf(t, "\t\t\t  -> %s\n", f.Do)
+			fmt.Fprintf(t, "\t\t\t  -> %s\n\t\t\t     see %s\n", f.Do, f.See)
 		}
 	}
 	if err := t.Flush(); err != nil {

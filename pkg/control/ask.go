@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -68,7 +69,8 @@ func askNodes[Req, Res any](ctx context.Context, s *Server, procedure string, no
 	return &api.Answers[Res]{Nodes: answers}
 }
 
-// Diagnose has the nodes examine themselves, and compares their clocks with this manager's.
+// Diagnose has the nodes examine themselves, and compares their clocks with this manager's. If
+// it asks all nodes, it adds the certificates of the host names.
 func (s *Server) Diagnose(ctx context.Context, req *api.Ask[api.Empty]) (*api.Answers[api.NodeFacts], error) {
 	if caller := rpc.CallerOf(ctx); caller.Role == api.RoleUser && !s.examined.Allow(caller.Node) {
 		return nil, api.Errorf(api.CodeUnavailable, "you started %d diagnoses in a row: try again in %v", examineBurst, examineEvery)
@@ -77,9 +79,12 @@ func (s *Server) Diagnose(ctx context.Context, req *api.Ask[api.Empty]) (*api.An
 	if err != nil {
 		return nil, err
 	}
-	nodes := s.Replica.Snapshot().Nodes
+	snap := s.Replica.Snapshot()
+	if at := slices.IndexFunc(answers.Nodes, func(a api.Answer[api.NodeFacts]) bool { return a.Answer != nil }); at >= 0 && req.Node == "" {
+		answers.Nodes[at].Answer.HostNames = hostNameFacts(snap, s.Now())
+	}
 	for _, a := range answers.Nodes {
-		node := nodes[a.Node]
+		node := snap.Nodes[a.Node]
 		if a.Answer == nil || node == nil {
 			continue
 		}

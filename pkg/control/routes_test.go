@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
+	"fmt"
 	"math/big"
 	"testing"
 	"time"
@@ -91,6 +92,22 @@ func TestListRoutes(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, listRoutes(snap, now)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
+	}
+
+	var hosts []string
+	for _, h := range hostNameFacts(snap, now) {
+		var left time.Duration
+		if h.Certificate != nil {
+			left = h.Certificate.Left
+		}
+		hosts = append(hosts, fmt.Sprintf("%s %q %v %.20q", h.Host, h.Secret, left, h.Problem))
+	}
+	if diff := cmp.Diff([]string{
+		`down.example "" 0s ""`, `expired.example "" -1h0m0s "too many orders"`, `good.example "" 24h0m0s ""`,
+		`mine.example "own" 24h0m0s "the certificate in t"`, `none.example "none" 0s "the secret none does"`, `old.example "old" -1h0m0s "the certificate in t"`,
+		`own.example "own" 24h0m0s ""`, `refused.example "" 0s "the name does not po"`, `www.good.example "" 0s ""`,
+	}, hosts); diff != "" {
+		t.Errorf("facts for orch doctor (-want +got):\n%s", diff)
 	}
 
 	for _, tt := range []struct {

@@ -3,6 +3,7 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -21,13 +22,34 @@ const (
 
 // Finding is the result of one check on one node.
 type Finding struct {
-	Node  string `json:"node"` // hostname
+	Node  string `json:"node"` // hostname, or Cluster
 	Check string `json:"check"`
 	Level Level  `json:"level"`
 	Found string `json:"found"`
-	// Do is the advice; "" if the level is ok.
-	Do string `json:"do,omitempty"`
+	// Do is the advice with its command, and See the URL of a section of the on-call page. Both are ""
+	// if the level is ok.
+	Do  string `json:"do,omitempty"`
+	See string `json:"see,omitempty"`
 }
+
+// Cluster is the Node of findings that are about no single node. It is no valid hostname.
+const Cluster = "(cluster)"
+
+// onCall is the page for operators, and the constants below are its sections.
+const onCall = "https://github.com/orch-dev/orch/blob/main/docs/on-call.md#"
+
+const (
+	seeNoAnswer = onCall + "clients-get-no-answer"
+	seeOneNode  = onCall + "traffic-fails-on-one-node"
+	seeTimeouts = onCall + "some-requests-time-out"
+	seeHostName = onCall + "a-host-name-has-no-valid-certificate"
+	seeDown     = onCall + "a-node-is-down"
+	seeEngine   = onCall + "the-docker-engine-does-not-answer"
+	seeRefused  = onCall + "a-node-is-refused"
+	seeDiskFull = onCall + "a-disk-is-full"
+	seeDiskSlow = onCall + "the-leader-changes-often"
+	seeClocks   = onCall + "clocks-differ"
+)
 
 func ok(format string, args ...any) Finding {
 	return Finding{Level: OK, Found: fmt.Sprintf(format, args...)}
@@ -37,63 +59,94 @@ func bad(level Level, do, format string, args ...any) Finding {
 	return Finding{Level: level, Found: fmt.Sprintf(format, args...), Do: do}
 }
 
-// checks are the checks of each node, in the order of the output.
-var checks = []struct {
+// node is what a check looks at.
+type node struct {
+	api.NodeFacts
 	name string
-	look func(*api.NodeFacts) []Finding
-}{
-	{"membership", membership},
-	{"kernel", kernel},
-	{"bpffs", bpffs},
-	{"attachments", attachments},
-	{"uplink", uplink},
-	{"MTU", mtu},
-	{"task MTU", taskMTU},
-	{"firewall", firewall},
-	{"ports", ports},
-	{"overlay", overlay},
-	{"checksums", checksums},
-	{"direct return", directReturn},
-	{"forwarding", forwarding},
-	{"clock", clock},
-	{"engine", engine},
-	{"disk", disk},
-	{"reserved ports", reservedPorts},
+	calm map[servicePort]bool // see calmPorts
 }
 
-// Judge returns the findings of all checks on all nodes, in the order of the answers.
+// checks are the checks of each node, in the order of the output. A finding may name another section.
+var checks = []struct {
+	name string
+	look func(*node) []Finding
+	see  string
+}{
+	{"membership", membership, seeRefused},
+	{"certificate", certificate, seeRefused},
+	{"kernel", kernel, seeOneNode},
+	{"bpffs", bpffs, seeOneNode},
+	{"attachments", attachments, seeOneNode},
+	{"uplink", uplink, seeOneNode},
+	{"MTU", mtu, seeNoAnswer},
+	{"task MTU", taskMTU, seeNoAnswer},
+	{"firewall", firewall, seeDown},
+	{"ports", ports, seeDown},
+	{"overlay", overlay, seeNoAnswer},
+	{"checksums", checksums, seeNoAnswer},
+	{"direct return", directReturn, seeNoAnswer},
+	{"forwarding", forwarding, seeNoAnswer},
+	{"clock", clock, seeClocks},
+	{"engine", engine, seeEngine},
+	{"tasks", tasks, seeTimeouts},
+	{"disk", disk, seeDiskSlow},
+	{"reserved ports", reservedPorts, seeOneNode},
+}
+
+// Judge returns the findings of all checks on all nodes, in the order of the answers. The findings
+// about the whole cluster follow.
 func Judge(answers *api.Answers[api.NodeFacts]) []Finding {
 	var findings []Finding
+	add := func(node, check, see string, list ...Finding) {
+		for _, f := range list {
+			if f.Node, f.Check = node, check; f.Level != OK {
+				f.See = cmp.Or(f.See, see)
+			}
+			findings = append(findings, f)
+		}
+	}
 	silent := make(map[api.NodeID]bool)
 	for _, a := range answers.Nodes {
 		silent[a.Node] = a.Answer == nil || a.Answer.Refused != ""
 	}
+	var hosts []api.HostNameFacts
+	calm := calmPorts(answers)
 	for _, a := range answers.Nodes {
 		if a.Answer == nil {
-			findings = append(findings, Finding{Node: a.Hostname, Check: "node", Level: Fail, Found: a.Error,
-				Do: "check that orch daemon runs there, and read its log; `orch doctor` on that node says whether its firewall is closed"})
+			add(a.Hostname, "node", seeDown, unanswered(a.Hostname, a.Error))
 			continue
 		}
-		facts := *a.Answer
+		hosts = append(hosts, a.Answer.HostNames...)
+		n := &node{NodeFacts: *a.Answer, name: a.Hostname, calm: calm}
 		// A silent node has a finding of its own. If its API still accepts connections, the network
 		// is fine, and its silent data plane is no further problem.
-		facts.Peers = slices.DeleteFunc(slices.Clone(facts.Peers), func(p api.PeerFacts) bool { return silent[p.Node] && p.APIError == "" && p.Overlay.Largest == 0 })
+		n.Peers = slices.DeleteFunc(slices.Clone(n.Peers), func(p api.PeerFacts) bool { return silent[p.Node] && p.APIError == "" && p.Overlay.Largest == 0 })
 		for _, check := range checks {
-			for _, f := range check.look(&facts) {
-				f.Node, f.Check = a.Hostname, check.name
-				findings = append(findings, f)
-			}
+			add(n.name, check.name, check.see, check.look(n)...)
 		}
 	}
+	add(Cluster, "host names", seeHostName, hostNames(hosts)...)
 	return findings
 }
 
-// membership reports why the other nodes refuse this one.
-func membership(f *api.NodeFacts) []Finding {
+// unanswered reports a node that the manager could not ask. The error is text, as the manager sent it.
+func unanswered(name, problem string) Finding {
+	if strings.Contains(problem, "its certificate expired") {
+		f := bad(Fail, fmt.Sprintf("`orch node rm --await-volumes %s` on a manager; then `orch leave --force` and `orch join TOKEN` on %[1]s", name), "%s", problem)
+		f.See = seeRefused
+		return f
+	}
+	return bad(Fail, "`systemctl start orch` there, and `journalctl -u orch` if it does not stay up; `orch doctor --all=false` there says whether its firewall is closed", "%s", problem)
+}
+
+// membership reports why the other nodes refuse this one. The node sends the reason, a colon and
+// the advice.
+func membership(f *node) []Finding {
 	if f.Refused == "" {
 		return nil
 	}
-	return []Finding{{Level: Fail, Found: f.Refused}}
+	why, do, _ := strings.Cut(f.Refused, ": ")
+	return []Finding{bad(Fail, do, "%s", why)}
 }
 
 // Worst returns the level of the worst finding.
@@ -105,6 +158,11 @@ func Worst(findings []Finding) Level {
 		}
 	}
 	return worst
+}
+
+// withFlag says how to start the daemon with a flag.
+func withFlag(flag string) string {
+	return "add " + flag + " to ORCH_OPTS in /etc/default/orch, and `systemctl restart orch`"
 }
 
 // enumerate joins names: "a", "a and b", "a, b and c".

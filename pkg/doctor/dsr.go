@@ -1,15 +1,11 @@
 package doctor
 
-import (
-	"fmt"
-
-	"github.com/orch-dev/orch/pkg/api"
-)
+import "fmt"
 
 // directReturn checks whether the network delivers packets that a node sends with another
 // node's address, as direct server return does. The other nodes sent such packets to this
 // one. Without a service that uses direct return, a loss is no fault.
-func directReturn(f *api.NodeFacts) []Finding {
+func directReturn(f *node) []Finding {
 	used := "no service uses it"
 	if len(f.DSR) > 0 {
 		used = "used by " + enumerate(f.DSR)
@@ -48,10 +44,10 @@ func directReturn(f *api.NodeFacts) []Finding {
 }
 
 // whatLosesSources lists likely causes, and how to avoid direct return.
-func whatLosesSources(f *api.NodeFacts) string {
+func whatLosesSources(f *node) string {
 	own := ""
 	if f.StrictSource {
-		own = fmt.Sprintf("this node itself drops such packets: sysctl -w net.ipv4.conf.all.rp_filter=2 net.ipv4.conf.%s.rp_filter=2, and check again; or ", f.Uplink)
+		own = fmt.Sprintf("this node itself drops such packets: `sysctl -w net.ipv4.conf.all.rp_filter=2 net.ipv4.conf.%s.rp_filter=2`, and check again; or ", f.Uplink)
 	}
 	return own + "let the network between these nodes pass such packets (source guards of switches and clouds, rp_filter of routers, stateful firewalls), " +
 		"or use the tunnel for replies: `orch cluster update --return tunnel`, x-orch: {return: tunnel}"

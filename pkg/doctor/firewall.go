@@ -10,7 +10,7 @@ import (
 
 // firewall reports the ports that the node's own firewall closes to the other nodes. The node has tested
 // that with packets, and the kernel reported the rules that dropped them.
-func firewall(f *api.NodeFacts) []Finding {
+func firewall(f *node) []Finding {
 	closed := slices.DeleteFunc(slices.Clone(f.Blocked), forTasks)
 	switch {
 	case f.FirewallError != "":

@@ -50,15 +50,11 @@ func TestFirewall(t *testing.T) {
 				{Protocol: "udp", Port: 7946, From: peers, FirewallRule: tt.input},
 				{Protocol: "tcp", From: pool, FirewallRule: tt.forward},
 			}
-			var got []Finding
-			for _, f := range judge(facts) {
-				if f.Level != OK {
-					got = append(got, f)
-				}
-			}
+			got := faults(t, judge(facts))
 			for i := range tt.want {
 				tt.want[i].Node, tt.want[i].Level = "n1", Fail
 			}
+			tt.want[0].See, tt.want[1].See = seeDown, seeNoAnswer
 			if diff := cmp.Diff(tt.want, got); diff != "" {
 				t.Errorf("(-want +got):\n%s", diff)
 			}

@@ -8,14 +8,14 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-func forwarding(f *api.NodeFacts) []Finding {
+func forwarding(f *node) []Finding {
 	switch {
 	case !f.Forwarding:
-		return []Finding{bad(Fail, "sysctl -w net.ipv4.ip_forward=1, and find out what turned it off", "net.ipv4.ip_forward is 0: tasks reach nothing outside the cluster")}
+		return []Finding{bad(Fail, "`sysctl -w net.ipv4.ip_forward=1`, and find out what turned it off", "net.ipv4.ip_forward is 0: tasks reach nothing outside the cluster")}
 	case slices.ContainsFunc(f.Blocked, forTasks):
 		return Firewall(slices.DeleteFunc(slices.Clone(f.Blocked), func(b api.Blocked) bool { return !forTasks(b) }))
 	case f.FirewallDrop != "": // from a node with a version that says no more
-		return []Finding{bad(Warn, "accept the cluster's address pool in that chain, or use the Docker Engine's own firewall", "the chain %s drops forwarded packets: tasks reach nothing outside the cluster", f.FirewallDrop)}
+		return []Finding{bad(Warn, "accept the cluster's address pool (`orch info`) in that chain: `iptables -I FORWARD -s POOL -j ACCEPT`, and the same with -d", "the chain %s drops forwarded packets: tasks reach nothing outside the cluster", f.FirewallDrop)}
 	}
 	if f.FirewallError != "" {
 		return []Finding{ok("on; not tested whether the firewall lets tasks connect to the outside: %s", f.FirewallError)}
@@ -25,7 +25,7 @@ func forwarding(f *api.NodeFacts) []Finding {
 
 // uplink checks whether published ports answer on the device of the default route. Distant
 // clients most likely arrive there.
-func uplink(f *api.NodeFacts) []Finding {
+func uplink(f *node) []Finding {
 	switch f.DefaultDevice {
 	case "":
 		return []Finding{ok("%s has the node's address; there is no single default route to compare with", f.Uplink)}
@@ -35,7 +35,7 @@ func uplink(f *api.NodeFacts) []Finding {
 	if hasAttached(f, f.DefaultDevice, "uplink_tc") {
 		return []Finding{ok("%s has the node's address; %s has the default route, and accepts clients, too", f.Uplink, f.DefaultDevice)}
 	}
-	return []Finding{bad(Warn, fmt.Sprintf("nothing, if all clients arrive on %s; otherwise check that %s has an address, and is listed in --entrances of orch daemon", f.Uplink, f.DefaultDevice),
+	return []Finding{bad(Warn, fmt.Sprintf("nothing, if all clients arrive on %s; otherwise check that %s has an address, %s", f.Uplink, f.DefaultDevice, withFlag("--entrances "+f.DefaultDevice)),
 		"the default route uses %s, where published ports do not answer", f.DefaultDevice)}
 }
 
@@ -46,7 +46,7 @@ const (
 	clockFail = time.Minute
 )
 
-func clock(f *api.NodeFacts) []Finding {
+func clock(f *node) []Finding {
 	if f.Clock == nil {
 		return []Finding{ok("not compared")}
 	}
@@ -63,12 +63,16 @@ func clock(f *api.NodeFacts) []Finding {
 	if off >= clockFail {
 		level = Fail
 	}
-	return []Finding{bad(level, "run a time service (chrony, systemd-timesyncd) on every node", "%v %s the manager's", ahead.Round(time.Millisecond), word)}
+	return []Finding{bad(level, "`timedatectl set-ntp true` on every node, or run another time service, such as chrony", "%v %s the manager's", ahead.Round(time.Millisecond), word)}
 }
 
-func engine(f *api.NodeFacts) []Finding {
+func engine(f *node) []Finding {
+	if f.EngineHangs {
+		return []Finding{bad(Fail, fmt.Sprintf("`systemctl restart docker` on %s, which stops its containers; to move them first, `orch node drain %[1]s`, and later `orch node activate %[1]s`", f.name),
+			"the Docker Engine hangs, so no task can start or stop here: %s", f.EngineError)}
+	}
 	if f.EngineError != "" {
-		return []Finding{bad(Fail, "start it (systemctl start docker), or give its socket with --docker-host", "the Docker Engine does not answer: %s", f.EngineError)}
+		return []Finding{bad(Fail, "`systemctl restart docker`; if its socket is elsewhere, "+withFlag("--docker-host unix://PATH"), "the Docker Engine does not answer: %s", f.EngineError)}
 	}
 	return []Finding{ok("Docker Engine %s answers", f.Info.EngineVersion)}
 }
@@ -77,13 +81,15 @@ func engine(f *api.NodeFacts) []Finding {
 const fsyncFail = time.Second
 
 // disk checks on managers whether the writes of an election fit into its timeout.
-func disk(f *api.NodeFacts) []Finding {
-	const do = "put --state-dir on a faster disk, or find out what else writes to it"
+func disk(f *node) []Finding {
+	const do = "stop what else writes to the disk (`pidstat -d 1` shows it), or put --state-dir on a faster one"
 	write := f.Fsync.Round(10 * time.Microsecond)
 	slow, enough := api.DiskTooSlow(f.Fsync, f.Info.ElectionTimeout)
 	switch {
 	case f.FsyncError != "":
-		return []Finding{bad(Fail, "check that the state directory's disk is mounted and has free space", "cannot write to the state directory: %s", f.FsyncError)}
+		full := bad(Fail, "check with `df -h` that the state directory's disk is mounted and has room; `docker builder prune` frees some, and `docker system df` shows what takes the rest", "cannot write to the state directory: %s", f.FsyncError)
+		full.See = seeDiskFull
+		return []Finding{full}
 	case f.Fsync >= fsyncFail:
 		return []Finding{bad(Fail, do, "a synchronous write of 4 KB took %v", write)}
 	case f.Info.ElectionTimeout > 0 && slow:

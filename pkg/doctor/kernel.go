@@ -9,7 +9,7 @@ import (
 
 // kernel judges by features that the node tested. The kernel's version says little, since
 // distributions add patches.
-func kernel(f *api.NodeFacts) []Finding {
+func kernel(f *node) []Finding {
 	var have []string
 	var out []Finding
 	for _, feature := range f.Features {
@@ -17,9 +17,9 @@ func kernel(f *api.NodeFacts) []Finding {
 		case feature.Have:
 			have = append(have, feature.Name)
 		case feature.Required:
-			out = append(out, bad(Fail, "boot a newer kernel (Linux 5.10 or later)", "%s has no %s: %s", f.Info.Kernel, feature.Name, feature.Without))
+			out = append(out, bad(Fail, newerKernel(f), "%s has no %s: %s", f.Info.Kernel, feature.Name, feature.Without))
 		default:
-			out = append(out, bad(Warn, "nothing, or boot a newer kernel", "%s has no %s: %s", f.Info.Kernel, feature.Name, feature.Without))
+			out = append(out, bad(Warn, "nothing, or "+newerKernel(f), "%s has no %s: %s", f.Info.Kernel, feature.Name, feature.Without))
 		}
 	}
 	if len(out) == 0 {
@@ -28,16 +28,20 @@ func kernel(f *api.NodeFacts) []Finding {
 	return out
 }
 
-func bpffs(f *api.NodeFacts) []Finding {
+func newerKernel(f *node) string {
+	return "install a newer kernel (Linux 5.10 or later), `orch node drain " + f.name + "`, and `reboot`"
+}
+
+func bpffs(f *node) []Finding {
 	if f.PinsInBPFFS {
 		return []Finding{ok("programs and maps are pinned at %s", f.PinDir)}
 	}
-	return []Finding{bad(Fail, "mount one (mount -t bpf bpf /sys/fs/bpf), and restart orch daemon",
+	return []Finding{bad(Fail, "`mount -t bpf bpf /sys/fs/bpf && systemctl restart orch`",
 		"%s is not in a BPF file system: traffic stops when the daemon stops", f.PinDir)}
 }
 
 // attachments reports one line for each device, and one for all tasks' devices that are alike.
-func attachments(f *api.NodeFacts) []Finding {
+func attachments(f *node) []Finding {
 	var out []Finding
 	for _, a := range DescribeAttachments(f.Attachments) {
 		out = append(out, ok("%s: %s", a.Devices, a.Programs))
@@ -50,17 +54,17 @@ func attachments(f *api.NodeFacts) []Finding {
 	}
 	for _, want := range []api.Attachment{{Device: f.Uplink, Program: "uplink_tc"}, {Device: "lo", Program: "loopback"}} {
 		if !hasAttached(f, want.Device, want.Program) {
-			out = append(out, bad(Fail, "restart orch daemon, and read its log", "%s is not attached", want.Program))
+			out = append(out, bad(Fail, "`systemctl restart orch`; `journalctl -u orch` says why if that does not help", "%s is not attached", want.Program))
 		}
 	}
 	if len(bare) > 0 {
-		out = append(out, bad(Fail, "find out what removes tc filters there: orch restores them, and they disappear again",
+		out = append(out, bad(Fail, "stop the program that removes tc filters there (`tc monitor` shows when it does), and `systemctl restart orch`",
 			"nothing is attached to %s: packets from there bypass the data plane", enumerate(bare)))
 	}
 	return out
 }
 
-func hasAttached(f *api.NodeFacts, device, program string) bool {
+func hasAttached(f *node, device, program string) bool {
 	return slices.ContainsFunc(f.Attachments, func(a api.Attachment) bool {
 		return a.Device == device && a.Program == program && a.How != "none"
 	})

@@ -1,7 +1,9 @@
 package doctor
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -9,7 +11,7 @@ import (
 
 // mtu checks the largest packet that reaches each other node. The check overlay reports nodes
 // that do not answer at all.
-func mtu(f *api.NodeFacts) []Finding {
+func mtu(f *node) []Finding {
 	var good []string
 	var out []Finding
 	for _, p := range f.Peers {
@@ -18,7 +20,7 @@ func mtu(f *api.NodeFacts) []Finding {
 		case p.Overlay.Largest == p.Overlay.Tried:
 			good = append(good, p.Hostname)
 		default:
-			const do = "set the MTU of every node's uplink to the smallest size reported here, or fix the network between these two nodes"
+			do := fmt.Sprintf("`ip link set %s mtu %d`, and the same on every node (the smallest size that is reported); or fix the network between these two nodes", f.Uplink, p.Overlay.Largest)
 			out = append(out, bad(Fail, do, "%s has an MTU of %d, but only packets of up to %d bytes reach %s: larger ones are lost",
 				f.Uplink, p.Overlay.Tried, p.Overlay.Largest, p.Hostname))
 		}
@@ -34,28 +36,42 @@ func mtu(f *api.NodeFacts) []Finding {
 
 // taskMTU finds tasks whose packets do not fit into the tunnel: they started before the
 // uplink's MTU was reduced.
-func taskMTU(f *api.NodeFacts) []Finding {
+func taskMTU(f *node) []Finding {
 	want := f.UplinkMTU - api.OverlayOverhead
-	var large, small []string
+	var large, small []api.TaskLink
 	for _, l := range f.TaskLinks {
-		name := fmt.Sprintf("%s (%d)", l.Device, l.MTU)
 		switch {
 		case l.MTU > want:
-			large = append(large, name)
+			large = append(large, l)
 		case l.MTU < want:
-			small = append(small, name)
+			small = append(small, l)
 		}
 	}
 	var out []Finding
-	const again = "restart these tasks: a task gets its MTU when it starts"
 	if len(large) > 0 {
-		out = append(out, bad(Warn, again, "larger than the tunnel's %d: %s; each connection loses its first large packet", want, strings.Join(large, ", ")))
+		out = append(out, bad(Warn, restartFor(large), "larger than the tunnel's %d: %s; each connection loses its first large packet", want, withMTU(large)))
 	}
 	if len(small) > 0 {
-		out = append(out, bad(Warn, again, "smaller than the tunnel's %d: %s", want, strings.Join(small, ", ")))
+		out = append(out, bad(Warn, restartFor(small), "smaller than the tunnel's %d: %s", want, withMTU(small)))
 	}
 	if len(out) == 0 {
 		out = append(out, ok("%d, for %s", want, plural(len(f.TaskLinks), "task")))
 	}
 	return out
+}
+
+func withMTU(links []api.TaskLink) string {
+	var names []string
+	for _, l := range links {
+		names = append(names, fmt.Sprintf("%s (%d)", cmp.Or(l.Task, l.Device), l.MTU))
+	}
+	return strings.Join(names, ", ")
+}
+
+func restartFor(links []api.TaskLink) string {
+	var names []string
+	for _, l := range links {
+		names = append(names, cmp.Or(l.Task, "TASK"))
+	}
+	return fmt.Sprintf("`orch restart %s`: a task gets its MTU when it starts", strings.Join(slices.Compact(names), " "))
 }

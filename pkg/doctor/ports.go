@@ -10,13 +10,13 @@ import (
 )
 
 // ports checks the ports that daemons use to reach each other.
-func ports(f *api.NodeFacts) []Finding {
+func ports(f *node) []Finding {
 	var good []string
 	var out []Finding
 	for _, p := range f.Peers {
 		before := len(out)
 		if unreachable(p) {
-			out = append(out, bad(Fail, "check that the machine runs, and the network between it and this node", "%s (%s) answers on no port: %s", p.Hostname, p.Addr, p.APIError))
+			out = append(out, bad(Fail, fmt.Sprintf("start the machine, or repair the network to it (`ping %s`); if it is lost for good, `orch node rm %s`", p.Addr, p.Hostname), "%s (%s) answers on no port: %s", p.Hostname, p.Addr, p.APIError))
 			continue
 		}
 		for _, port := range []struct {
@@ -30,7 +30,7 @@ func ports(f *api.NodeFacts) []Finding {
 			{p.GossipPort, "udp", "gossip", p.GossipUDPError},
 		} {
 			if port.problem != "" {
-				do := fmt.Sprintf("check that orch daemon runs on %s, and allow %d/%s in the firewalls between the nodes; `orch doctor` on %s names the rule if its own firewall is closed", p.Hostname, port.number, port.protocol, p.Hostname)
+				do := fmt.Sprintf("`systemctl start orch` on %s, and allow %d/%s in the firewalls between the nodes; `orch doctor --all=false` on %[1]s has the command if its own firewall is closed", p.Hostname, port.number, port.protocol)
 				out = append(out, bad(Fail, do, "%s does not answer on %d/%s (%s): %s", p.Hostname, port.number, port.protocol, port.what, port.problem))
 			}
 		}
@@ -51,7 +51,7 @@ func unreachable(p api.PeerFacts) bool {
 }
 
 // overlay checks whether the other nodes' data planes answer VXLAN probes.
-func overlay(f *api.NodeFacts) []Finding {
+func overlay(f *node) []Finding {
 	port := cmp.Or(f.VXLANPort, api.OverlayPort)
 	var good []string
 	var out []Finding
@@ -66,7 +66,7 @@ func overlay(f *api.NodeFacts) []Finding {
 		if p.OverlayError != "" {
 			found += ": " + p.OverlayError
 		}
-		out = append(out, bad(Fail, fmt.Sprintf("allow %d/udp in both directions between %s and this node (%s)", port, p.Hostname, p.Addr), "%s", found))
+		out = append(out, bad(Fail, fmt.Sprintf("allow %d/udp in both directions between %s (%s) and this node; `orch doctor --all=false` on each has the command if its own firewall is closed", port, p.Hostname, p.Addr), "%s", found))
 	}
 	if len(good) > 0 {
 		out = append(out, ok("the data planes of %s answer on %d/udp", strings.Join(good, ", "), port))
@@ -77,7 +77,7 @@ func overlay(f *api.NodeFacts) []Finding {
 // reservedPorts finds published ports that the kernel may assign to the node's own outgoing
 // connections. The data plane would take the replies for clients' packets. The daemon normally
 // reserves these ports.
-func reservedPorts(f *api.NodeFacts) []Finding {
+func reservedPorts(f *node) []Finding {
 	var clash []string
 	for _, port := range f.Published {
 		in := func(r [2]uint16) bool { return port >= r[0] && port <= r[1] }
@@ -89,6 +89,6 @@ func reservedPorts(f *api.NodeFacts) []Finding {
 		return []Finding{ok("the kernel assigns no published port to outgoing connections (%d to %d)", f.Ephemeral[0], f.Ephemeral[1])}
 	}
 	list := strings.Join(clash, ",")
-	return []Finding{bad(Warn, "sysctl -w net.ipv4.ip_local_reserved_ports="+list+", together with the ports that are already there; the daemon's log says why it did not do this",
+	return []Finding{bad(Warn, "`sysctl -w net.ipv4.ip_local_reserved_ports="+list+"`, together with the ports that are already there; the daemon's log says why it did not do this",
 		"the kernel may use %s for the node's own outgoing connections, which the data plane then confuses with clients'", list)}
 }

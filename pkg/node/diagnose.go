@@ -29,7 +29,9 @@ const (
 	probeTimeout = 3 * time.Second
 	// overlayTimeout limits the search for the largest packet that passes.
 	overlayTimeout = 15 * time.Second
-	fsyncTries     = 8
+	// engineTimeout tells an engine that hangs from a busy one.
+	engineTimeout = 10 * time.Second
+	fsyncTries    = 8
 )
 
 // Diagnose collects facts about this node for `orch doctor`, and tests its connections to all other
@@ -49,19 +51,22 @@ func (n *node) Diagnose(ctx context.Context, _ *api.Empty) (*api.NodeFacts, erro
 	}
 	f.Uplink, f.UplinkMTU, f.VXLANPort = uplink.Name, uplink.MTU, m.self.VXLANPort
 	f.DefaultDevice = netdev.DefaultDevice()
-	if f.TaskLinks, err = m.taskLinks(ctx); err != nil {
+	if f.TaskLinks, err = m.taskLinks(); err != nil {
 		return nil, err
 	}
 	f.Forwarding = readSysctl("ip_forward") == "1"
 	f.StrictSource = max(readSysctl("conf/all/rp_filter"), readSysctl("conf/"+f.Uplink+"/rp_filter")) == "1"
-	_, err = m.engineInfo(ctx)
-	f.EngineError = errorText(err)
 	f.Fsync, err = measureFsync(m.StateDir)
 	f.FsyncError = errorText(err)
 	if f.Ephemeral, f.Reserved, err = sysctl.LocalPorts(); err != nil {
 		return nil, err
 	}
+	own := m.id.Credentials()
+	f.Certificate = &api.Validity{Ends: own.Expires(), Left: time.Until(own.Expires()), Life: own.Life()}
 	f.Refused = m.refused()
+	var engine sync.WaitGroup // an engine that hangs must not use up the time of the other tests
+	defer engine.Wait()
+	engine.Go(func() { m.tryEngine(ctx, f) })
 	if view := m.view(); view != nil && f.Refused == "" {
 		if lacks := encryption.lacks(); lacks == "" || view.Encrypts() {
 			f.Features = append(f.Features, api.Feature{Name: "WireGuard", Have: lacks == "", Without: "tasks of encrypted networks cannot run here, and clients cannot reach them through this node"})
@@ -74,6 +79,43 @@ func (n *node) Diagnose(ctx context.Context, _ *api.Empty) (*api.NodeFacts, erro
 		f.Checksum = m.tryChecksum(ctx, f)
 	}
 	return f, nil
+}
+
+// tryEngine asks the engine about itself and its containers, and adds the results to f. An engine may
+// answer the first, and hang on one container.
+func (m *member) tryEngine(ctx context.Context, f *api.NodeFacts) {
+	ctx, cancel := context.WithTimeout(ctx, engineTimeout)
+	defer cancel()
+	var containers map[api.TaskID]api.ContainerState
+	info, err := m.engine.Info(ctx)
+	if err == nil {
+		f.Info.EngineVersion = info.EngineVersion
+		containers, err = m.engine.Tasks(ctx)
+	}
+	f.EngineError, f.EngineHangs = errorText(err), err != nil && ctx.Err() != nil
+	if view := m.view(); err == nil && view != nil {
+		f.Tasks, f.TasksSeen = m.lookAtTasks(view, containers), true
+	}
+}
+
+// lookAtTasks reads the sockets of the tasks that get clients, sorted by name. A sidecar's
+// sockets count for the task whose network it uses.
+func (m *member) lookAtTasks(view *api.Snapshot, containers map[api.TaskID]api.ContainerState) []api.TaskFacts {
+	var list []api.TaskFacts
+	for id, state := range containers {
+		t := view.Tasks[id]
+		if t == nil || t.Endpoint.State != api.EndpointReady || !state.SandboxRunning || state.NetworkMode != "" {
+			continue
+		}
+		ports, err := netdev.Stalls(state.NetNS)
+		if err != nil { // the task has just ended
+			m.log.Debug("cannot see a task's connections", "task", id, "err", err)
+			continue
+		}
+		list = append(list, api.TaskFacts{Name: view.TaskName(t), Service: t.ServiceName, Ports: ports})
+	}
+	slices.SortFunc(list, func(a, b api.TaskFacts) int { return strings.Compare(a.Name, b.Name) })
+	return list
 }
 
 // tryFirewall tests the firewall with packets from other nodes and from a task, and adds the results to
@@ -100,16 +142,23 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-func (m *member) taskLinks(ctx context.Context) ([]api.TaskLink, error) {
+func (m *member) taskLinks() ([]api.TaskLink, error) {
 	links, err := m.network.links.List()
 	if err != nil {
 		return nil, err
 	}
 	var list []api.TaskLink
-	for _, ifindex := range links {
-		if dev, err := net.InterfaceByIndex(ifindex); err == nil {
-			list = append(list, api.TaskLink{Device: dev.Name, MTU: dev.MTU})
+	view := m.view()
+	for id, ifindex := range links {
+		dev, err := net.InterfaceByIndex(ifindex)
+		if err != nil {
+			continue
 		}
+		link := api.TaskLink{Device: dev.Name, MTU: dev.MTU}
+		if view != nil && view.Tasks[id] != nil {
+			link.Task = view.TaskName(view.Tasks[id])
+		}
+		list = append(list, link)
 	}
 	slices.SortFunc(list, func(a, b api.TaskLink) int { return strings.Compare(a.Device, b.Device) })
 	return list, nil

@@ -1,0 +1,46 @@
+package doctor
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+func TestHostNames(t *testing.T) {
+	facts := healthy()
+	facts.HostNames = []api.HostNameFacts{
+		{Host: "new", Problem: "it points elsewhere"},
+		{Host: "failing", Certificate: valid(29), Problem: "too many orders"},
+		{Host: "forgotten", Certificate: valid(20)},
+		{Host: "expired", Certificate: valid(-1), Problem: "too many orders"},
+		{Host: "own-expired", Secret: "pem", Certificate: valid(-1), Problem: "it has expired"},
+		{Host: "own-missing", Secret: "pem", Problem: "no such secret"},
+		{Host: "own-wrong", Secret: "pem", Certificate: valid(30), Problem: "it is for another name"},
+		{Host: "own-soon", Secret: "pem", Certificate: valid(13)},
+		{Host: "own-short-lived", Secret: "pem", Certificate: &api.Validity{Left: 20 * time.Hour, Life: 24 * time.Hour}},
+	}
+	var got []string
+	for _, f := range faults(t, judge(facts)) {
+		if f.Node != Cluster || f.Check != "host names" || f.See != seeHostName {
+			t.Errorf("%+v", f)
+		}
+		got = append(got, fmt.Sprint(f.Level, " ", f.Found))
+	}
+	want := []string{
+		"warn new has no certificate of its authority yet: it points elsewhere",
+		"warn the certificate of failing is not renewed, and expires on 2027-01-29 at 12:00 UTC: too many orders",
+		"warn the certificate of forgotten is not renewed, and expires on 2027-01-20 at 12:00 UTC: no order has been completed; that needs a leader and a running front door",
+		"fail the certificate of expired expired on 2026-12-30 at 12:00 UTC: too many orders",
+		"fail the certificate of own-expired in the secret pem expired on 2026-12-30 at 12:00 UTC",
+		"fail own-missing has no valid certificate: no such secret",
+		"fail own-wrong has no valid certificate: it is for another name",
+		"warn the certificate of own-soon in the secret pem expires on 2027-01-13 at 12:00 UTC",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
