@@ -1,6 +1,8 @@
 package door
 
 import (
+	"bufio"
+	"io"
 	"net/http"
 	"strings"
 )
@@ -17,8 +19,25 @@ func (d *Door) enter(next http.Handler) http.Handler {
 			// Tasks may answer before they have read the whole body.
 			_ = http.NewResponseController(w).EnableFullDuplex()
 		}
+		if r.ProtoMajor == 3 && r.ContentLength < 0 && safe(r.Method) {
+			findEmptyBody(r)
+		}
 		next.ServeHTTP(w, r)
 	})
+}
+
+// findEmptyBody sets the length of a request without a body to 0. HTTP/3 tells that only by the end of the
+// stream, and only requests without a body are sent to a second task.
+func findEmptyBody(r *http.Request) {
+	body := bufio.NewReaderSize(r.Body, 1)
+	if _, err := body.Peek(1); err == io.EOF {
+		r.ContentLength = 0
+		return
+	}
+	r.Body = struct {
+		io.Reader
+		io.Closer
+	}{body, r.Body}
 }
 
 // announce sets the headers of an answer that are about the client's connection.
@@ -63,7 +82,7 @@ func (d *Door) route(w http.ResponseWriter, r *http.Request) {
 	case found == nil:
 		answer(w, r, http.StatusNotFound, "No service has a route for "+host+" and this path.")
 	case ambiguous:
-		answer(w, r, http.StatusBadRequest, "Servers read this path in different ways. Remove dots, double slashes and encoded slashes.")
+		answer(w, r, http.StatusBadRequest, "Servers read this path in different ways. Remove dots, double slashes and encoded slashes, and check its capitals.")
 	case !secure && !found.Plain:
 		redirect(w, r, true, host)
 	default:

@@ -35,7 +35,7 @@ func TestEntry(t *testing.T) {
 		{"http://plain.example/a", 200, "GET plain.example/a "},
 		{"http://www.plain.example/a", 308, "http://plain.example/a"},
 		{"https://other.example/api/x%2Fy", 200, "GET other.example/x%2Fy "},
-		{"https://other.example/api/../x", 400, "Servers read this path in different ways. Remove dots, double slashes and encoded slashes.\n"},
+		{"https://other.example/api/../x", 400, "Servers read this path in different ways. Remove dots, double slashes and encoded slashes, and check its capitals.\n"},
 		{"https://other.example/", 404, "No service has a route for other.example and this path.\n"},
 		{"http://unknown.example/", 404, "No service has a route for unknown.example and this path.\n"},
 		{"http://unknown.example/.well-known/acme-challenge/a-B_9", 200, "a-B_9.thumb"},

@@ -70,7 +70,11 @@ func (e *exchange) Value(key any) any {
 func (e *exchange) WriteHeader(status int) {
 	if e.status == 0 && (status >= 200 || status == http.StatusSwitchingProtocols) {
 		e.status = status
-		e.set.apply(e.Header())
+		header := e.Header()
+		e.set.apply(header)
+		if _, known := header["Content-Type"]; !known {
+			header["Content-Type"] = nil // otherwise the server guesses, also HTML
+		}
 	}
 	e.ResponseWriter.WriteHeader(status)
 }

@@ -36,6 +36,11 @@ func within(path, prefix string) bool {
 	return ok && (rest == "" || rest[0] == '/')
 }
 
+// withinAnyCase is within for servers that ignore the case of paths, such as Express and ASP.NET.
+func withinAnyCase(path, prefix string) bool {
+	return within(strings.ToLower(path), strings.ToLower(prefix))
+}
+
 // stripped removes as many segments from an escaped path as the prefix has.
 func stripped(escaped, prefix string) string {
 	for range strings.Count(prefix, "/") {

@@ -31,11 +31,8 @@ import (
 
 func TestVersions(t *testing.T) {
 	f := start(t, task(t, "t1", echo))
-	h1 := f.client()
-	h1.Transport.(*http.Transport).ForceAttemptHTTP2 = false
-	h3 := f.http3(nil)
 	upload := strings.Repeat("upload", 1<<17)
-	for version, client := range map[string]*http.Client{"HTTP/1.1": h1, "HTTP/2.0": f.client(), "HTTP/3.0": {Transport: h3}} {
+	for version, client := range f.versions() {
 		for range 2 {
 			resp, err := client.Post("https://example.com/a", "text/plain", strings.NewReader(upload))
 			if err != nil {
@@ -60,14 +57,15 @@ func (f *front) http3(config *quic.Config) *http3.Transport {
 	return h3
 }
 
-// TestSlowAnswerHTTP3 waits longer than the connection may be silent.
+// TestSlowAnswerHTTP3 waits longer than the connection may be silent. The front door sends a packet after
+// half of that time.
 func TestSlowAnswerHTTP3(t *testing.T) {
 	t.Parallel()
 	f := start(t, task(t, "t1", func(w http.ResponseWriter, r *http.Request) {
-		time.Sleep(4 * time.Second)
+		time.Sleep(9 * time.Second)
 		echo(w, r)
 	}))
-	client := &http.Client{Transport: f.http3(&quic.Config{MaxIdleTimeout: 3 * time.Second})}
+	client := &http.Client{Transport: f.http3(&quic.Config{MaxIdleTimeout: 8 * time.Second})}
 	if status, body := get(t, client, "https://example.com/"); status != 200 {
 		t.Errorf("%d %s", status, body)
 	}

@@ -90,7 +90,7 @@ func (t *table) find(host, escapedPath string) (found *route, ambiguous bool) {
 	if len(exact)+len(wild) == 0 {
 		return nil, false
 	}
-	longest := func(path string) *route {
+	longest := func(path string, within func(path, prefix string) bool) *route {
 		for _, all := range [][]*route{exact, wild} {
 			for _, r := range all {
 				if within(path, r.path) {
@@ -101,8 +101,17 @@ func (t *table) find(host, escapedPath string) (found *route, ambiguous bool) {
 		return nil
 	}
 	strict, lenient, dots := readings(escapedPath)
-	found = longest(strict)
-	return found, dots || found != longest(lenient)
+	found = longest(strict, within)
+	if dots || found != longest(lenient, within) {
+		return found, true
+	}
+	return found, found != nil && found.bypasses(longest(lenient, withinAnyCase))
+}
+
+// bypasses reports whether a request by this route would reach the other route's service without its login.
+// Only that makes a path with other capitals ambiguous: for most servers it is just another path.
+func (r *route) bypasses(other *route) bool {
+	return other != nil && other != r && other.Service == r.Service && (other.Auth != "" || other.ForwardAuth != nil)
 }
 
 // hostName returns the name in a Host header, without the port.

@@ -123,9 +123,7 @@ func TestStop(t *testing.T) {
 func TestStopWithIdleClients(t *testing.T) {
 	f := start(t, task(t, "t1", echo))
 	f.limits.stop = time.Hour
-	h1 := f.client()
-	h1.Transport.(*http.Transport).ForceAttemptHTTP2 = false
-	for _, client := range []*http.Client{h1, f.client(), {Transport: f.http3(nil)}} {
+	for _, client := range f.versions() {
 		get(t, client, "https://example.com/")
 	}
 	f.stop()
