@@ -11,14 +11,15 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"path"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/mholt/acmez/v3/acme"
 
 	"github.com/orch-dev/orch/pkg/acme/certs"
 	"github.com/orch-dev/orch/pkg/api"
@@ -152,13 +153,13 @@ func TestRenewal(t *testing.T) {
 		return w.await(host, "a new certificate", func(s *api.CertificateState) bool { return hasCertificate(s) && !bytes.Equal(s.PEM, old.PEM) })
 	}
 	second := renewed(first)
-	var urgent atomic.Value
+	urgent, err := acme.ARIUniqueIdentifier(leafOf(second.PEM))
+	if err != nil {
+		t.Fatal(err)
+	}
 	w.Intercept(func(res http.ResponseWriter, req *http.Request) bool {
-		if !strings.HasPrefix(req.URL.Path, pebble.RenewalInfo) {
+		if !strings.HasPrefix(req.URL.Path, pebble.RenewalInfo) || path.Base(req.URL.Path) != urgent {
 			return false
-		}
-		if urgent.CompareAndSwap(nil, req.URL.Path); urgent.Load() != req.URL.Path {
-			return false // asked for the certificate after that
 		}
 		res.Header().Set("Content-Type", "application/json")
 		fmt.Fprint(res, `{"suggestedWindow": {"start": "2020-01-01T00:00:00Z", "end": "2020-01-02T00:00:00Z"}}`)

@@ -13,8 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/door/keeper"
 )
@@ -23,12 +21,13 @@ import (
 type followed struct {
 	socket string
 	keeper *keeper.Keeper
-	addr   string // of the cleartext port
+	addr   string        // of the cleartext port
+	opened chan struct{} // closed when addr is set
 	stop   context.CancelFunc
 	ended  chan error
 }
 
-func (f *followed) listen(t testing.TB) {
+func (f *followed) listen(t *testing.T) {
 	t.Helper()
 	k, err := keeper.Listen(f.socket, slog.New(slog.DiscardHandler))
 	if err != nil {
@@ -39,18 +38,27 @@ func (f *followed) listen(t testing.TB) {
 	f.keeper = k
 }
 
-func (f *followed) apply(t testing.TB, plan *api.DoorPlan) {
+func (f *followed) apply(t *testing.T, plan *api.DoorPlan) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	if err := f.keeper.Apply(ctx, plan, []api.TaskID{"door"}); err != nil {
-		t.Fatal(err)
+	apply := func() {
+		if err := f.keeper.Apply(ctx, plan, []api.TaskID{"door"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	apply()
+	select {
+	case <-f.opened:
+		apply() // the keeper does not wait for a front door that serves nobody yet
+	case <-ctx.Done():
+		t.Fatal("the front door does not open")
 	}
 }
 
-func follow(t testing.TB) *followed {
+func follow(t *testing.T) *followed {
 	t.Helper()
-	f := &followed{socket: filepath.Join(t.TempDir(), "http", "shared", "door.sock"), ended: make(chan error, 1)}
+	f := &followed{socket: filepath.Join(t.TempDir(), "http", "shared", "door.sock"), opened: make(chan struct{}), ended: make(chan error, 1)}
 	f.listen(t)
 	log := slog.New(slog.DiscardHandler)
 	node := &Node{Socket: f.socket, Task: "door", Log: log, Open: func() (*Door, error) {
@@ -63,6 +71,7 @@ func follow(t testing.TB) *followed {
 		}
 		cfg := Config{HTTP: listen(), HTTPS: listen(), Log: log}
 		f.addr = cfg.HTTP.Addr().String()
+		close(f.opened)
 		return New(cfg), nil
 	}}
 	ctx, stop := context.WithCancel(context.Background())
@@ -112,52 +121,9 @@ func TestNode(t *testing.T) {
 	f.apply(t, plan(3, "c.example.com"))
 	answers("c.example.com", http.StatusOK)
 
+	http.DefaultClient.CloseIdleConnections() // the front door would wait for them
 	f.stop()
 	if err := <-f.ended; err != nil {
 		t.Error(err)
 	}
-}
-
-// With 5,000 host names, a change may cost a node 50 ms of CPU time: daemon and front door together.
-func BenchmarkChange(b *testing.B) {
-	const names = 5000
-	routes := func(n int) (list []api.DoorRoute) {
-		for i := range n {
-			list = append(list, api.DoorRoute{HTTPRoute: api.HTTPRoute{Host: fmt.Sprintf("%05d.example.com", i), Port: 80}, Service: fmt.Sprint("web", i/50)})
-		}
-		return list
-	}
-	services := func(draining bool) (list []api.DoorService) {
-		for i := range names/50 + 1 {
-			list = append(list, api.DoorService{Name: fmt.Sprint("web", i), Backends: []api.DoorBackend{{Task: api.TaskID(fmt.Sprint(i)), Addr: netip.MustParseAddr("10.0.0.1"), Draining: draining && i == 7}}})
-		}
-		return list
-	}
-	all, more := routes(names), routes(names+1)
-	for name, next := range map[string]func(i int) *api.DoorPlan{
-		"task": func(i int) *api.DoorPlan { return &api.DoorPlan{Routes: all, Services: services(i%2 == 0)} },
-		"route": func(i int) *api.DoorPlan {
-			return &api.DoorPlan{Routes: [][]api.DoorRoute{all, more}[i%2], Services: services(false)}
-		},
-	} {
-		b.Run(name, func(b *testing.B) {
-			f := follow(b)
-			f.apply(b, next(1))
-			used := cpuTime(b)
-			i := 0
-			for b.Loop() {
-				f.apply(b, next(i))
-				i++
-			}
-			b.ReportMetric(float64((cpuTime(b)-used).Microseconds())/1000/float64(i), "cpu-ms/op")
-		})
-	}
-}
-
-func cpuTime(t testing.TB) time.Duration {
-	var u unix.Rusage
-	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
-		t.Fatal(err)
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

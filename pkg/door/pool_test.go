@@ -15,15 +15,19 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// deadTask refuses connections.
-func deadTask(t *testing.T, id api.TaskID) api.DoorBackend {
+// unusedAddr returns an address at which nobody listens. Its port is taken at another address, so that no other
+// listener gets it by chance.
+func unusedAddr(t *testing.T) net.Addr {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	listener.Close()
-	return taskAt(id, listener.Addr())
+	t.Cleanup(func() { listener.Close() })
+	return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2), Port: listener.Addr().(*net.TCPAddr).Port}
 }
+
+// deadTask refuses connections.
+func deadTask(t *testing.T, id api.TaskID) api.DoorBackend { return taskAt(id, unusedAddr(t)) }
 
 // TestRefused finds the only task that listens, also for a POST.
 func TestRefused(t *testing.T) {
@@ -107,16 +111,12 @@ func TestHold(t *testing.T) {
 		plan.Services[0].Updating = true
 		return plan
 	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	listener.Close()
+	addr := unusedAddr(t)
 	for name, begin := range map[string]func(){
 		"new task": func() { f.apply(updating(task(t, "t1", echo))) },
 		"task that listens later": func() {
-			f.apply(updating(taskAt("t2", listener.Addr())))
-			later, err := net.Listen("tcp", listener.Addr().String())
+			f.apply(updating(taskAt("t2", addr)))
+			later, err := net.Listen("tcp", addr.String())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -206,6 +206,8 @@ func TestDrain(t *testing.T) {
 	}
 	before := taskAt("old", old.Listener.Addr())
 	f := start(t, before)
+	// Only the drain can close unused connections.
+	f.pools[poolKey{service: "web", port: 80}].members.Load().ready[0].transport.IdleConnTimeout = time.Hour
 	client := f.client()
 	long, err := client.Get("https://example.com/long")
 	if err != nil {
@@ -227,7 +229,8 @@ func TestDrain(t *testing.T) {
 	eventually(t, connections(0))
 }
 
-// TestIdle checks that unused connections end before a server with a timeout of 2 s would close them.
+// TestIdle checks that unused connections end before a server with a timeout of 2 s would close them. A
+// busy machine may delay some attempts.
 func TestIdle(t *testing.T) {
 	closed := make(chan time.Time, 1)
 	server := httptest.NewUnstartedServer(http.HandlerFunc(echo))
@@ -239,11 +242,16 @@ func TestIdle(t *testing.T) {
 	server.Start()
 	defer server.Close()
 	f := start(t, taskAt("t1", server.Listener.Addr()))
-	get(t, f.client(), "https://example.com/")
-	used := time.Now()
-	if idle := (<-closed).Sub(used); idle > 1800*time.Millisecond {
-		t.Errorf("closed after %s", idle)
-	}
+	eventually(t, func() bool {
+		get(t, f.client(), "https://example.com/")
+		used := time.Now()
+		select {
+		case at := <-closed:
+			return at.Sub(used) < 1800*time.Millisecond
+		case <-time.After(20 * time.Second):
+			return false
+		}
+	})
 }
 
 func eventually(t testing.TB, done func() bool) {

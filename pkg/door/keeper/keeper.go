@@ -213,15 +213,15 @@ func (k *Keeper) Apply(ctx context.Context, plan *api.DoorPlan, doors []api.Task
 	k.mu.Unlock()
 	for {
 		k.mu.Lock()
-		late, news := k.late(number, doors), k.news
+		late, news, ended := k.late(number, doors), k.news, ctx.Err() != nil
 		for _, id := range late {
-			k.away[id] = ctx.Err() != nil
+			k.away[id] = ended
 		}
 		k.mu.Unlock()
 		switch {
 		case len(late) == 0:
 			return nil
-		case ctx.Err() != nil:
+		case ended:
 			return fmt.Errorf("no answer from the front door %v: %w", late, ctx.Err())
 		}
 		select {
