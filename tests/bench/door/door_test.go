@@ -28,7 +28,7 @@ func TestShortRun(t *testing.T) {
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	for _, want := range []string{"request, HTTP/1.1 ", "request, HTTPS ", "request, HTTP/2 ", "new TLS connection", "idle ", "20 open connections, HTTP/2", "an endpoint ", "a route ", "a certificate "} {
+	for _, want := range []string{"request, HTTP/1.1 ", "request, HTTPS ", "request, HTTP/2 ", "new TLS connection", "idle ", "20 open connections, HTTP/2", "an endpoint ", "a route ", "a certificate and "} {
 		if strings.Count(string(out), "  "+want) != 1 {
 			t.Errorf("the output has no line %q", want)
 		}

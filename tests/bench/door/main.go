@@ -44,8 +44,8 @@ var parts = []struct {
 }{{"requests", requests}, {"memory", memory}, {"changes", changes}}
 
 func main() {
-	if len(os.Args) == 4 && os.Args[1] == serveCommand {
-		exit(serve(os.Args[2:], os.Stdin, os.Stdout))
+	if len(os.Args) == 5 && os.Args[1] == serveCommand {
+		exit(serve(os.Args[2], os.Args[3], os.Args[4]))
 	}
 	opt := options{only: regexp.MustCompile("")}
 	flag.IntVar(&opt.rounds, "rounds", 5, "interleaved rounds")
@@ -101,6 +101,7 @@ type bench struct {
 	dir              string // removed at the end
 	certificate, key []byte // PEM, for host
 	tls              *tls.Config
+	node             *node // of the current part
 }
 
 func run(ctx context.Context, out io.Writer, opt options) (err error) {
@@ -128,12 +129,24 @@ func run(ctx context.Context, out io.Writer, opt options) (err error) {
 	}
 	for _, p := range parts {
 		if opt.only.MatchString(p.name) {
-			if err := p.measure(ctx, out, b); err != nil {
+			if err := b.withNode(ctx, func() error { return p.measure(ctx, out, b) }); err != nil {
 				return fmt.Errorf("%s: %w", p.name, err)
 			}
 		}
 	}
 	return nil
+}
+
+// withNode measures with a new node, which has a route to the upstream server.
+func (b *bench) withNode(ctx context.Context, measure func() error) (err error) {
+	if b.node, err = newNode(b.dir); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, b.node.keeper.Close()) }()
+	if err := b.node.reset(ctx, 1, b.secrets(1)); err != nil {
+		return err
+	}
+	return measure()
 }
 
 func missingPrograms() []string {

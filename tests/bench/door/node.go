@@ -44,7 +44,7 @@ func serviceID(i int) api.ServiceID { return api.ServiceID(fmt.Sprintf("service%
 
 // reset starts with a service for each of some host names. Each has a task on this node, and a draining one
 // on another.
-func (n *node) reset(hosts int) {
+func (n *node) reset(ctx context.Context, hosts int, secrets *api.DoorSecrets) error {
 	here, there := netip.MustParseAddr(loopback), netip.MustParseAddr("127.0.0.2")
 	changes := []api.Change{
 		{Cluster: &api.Cluster{HTTP: &api.HTTPSettings{}}},
@@ -60,7 +60,9 @@ func (n *node) reset(hosts int) {
 			api.Change{Task: newTask(svc, "1", nodeID, api.Endpoint{State: api.EndpointReady, Addr: here})},
 			api.Change{Task: newTask(svc, "2", "there", api.Endpoint{State: api.EndpointDraining, Addr: there})})
 	}
-	n.view = new(api.Snapshot).With(changes)
+	n.view, n.planner = new(api.Snapshot).With(changes), network.Doors{}
+	n.keeper.SetSecrets(secrets)
+	return n.apply(ctx)
 }
 
 func newTask(svc *api.Service, slot string, on api.NodeID, endpoint api.Endpoint) *api.Task {
@@ -70,9 +72,11 @@ func newTask(svc *api.Service, slot string, on api.NodeID, endpoint api.Endpoint
 	}
 }
 
-// apply returns when the connected front door follows the view.
-func (n *node) apply(ctx context.Context) error {
-	return n.keeper.Apply(ctx, n.planner.Plan(n.view, nodeID, nil), nil)
+// apply returns when these front doors follow the view.
+func (n *node) apply(ctx context.Context, doors ...api.TaskID) error {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	return n.keeper.Apply(ctx, n.planner.Plan(n.view, nodeID, nil), doors)
 }
 
 // changeEndpoint changes whether the second task of service i is draining.
