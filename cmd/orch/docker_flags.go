@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -13,7 +12,8 @@ type refusal string
 
 func (refusal) Type() string       { return "bool" } // help names no value
 func (refusal) String() string     { return "false" }
-func (r refusal) Set(string) error { return errors.New(string(r)) }
+func (r refusal) Set(string) error { return r }
+func (r refusal) Error() string    { return string(r) }
 
 // refuse defines a flag that is listed, and fails with the reason.
 func refuse(f *pflag.FlagSet, name, short, reason string) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -24,6 +25,9 @@ var dockerCommands = map[string]string{
 	"swarm unlock-key": "use `orch unlock-key`",
 	"swarm ca":         "use `orch ca`",
 	"swarm":            "orch has its commands without that word: `orch init`, `orch join`, `orch leave`",
+	"compose up":       "use `orch deploy`",
+	"compose down":     "use `orch stack rm STACK`",
+	"compose":          "use `orch deploy`, `orch exec`, `orch run`, `orch stack ps STACK`, `orch stack logs STACK` or `orch stack config`",
 	"system info":      "use `orch info`",
 	"system events":    "use `orch events`",
 	"system":           "use `orch info`, `orch events` or `orch doctor`",
@@ -101,6 +105,11 @@ var unknownFlag = regexp.MustCompile(`^unknown flag: --([^=\s]+)`)
 func flagError(cmd *cobra.Command, err error) error {
 	if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 {
 		return noSubcommand(cmd, args) // the flag belongs to a command that does not exist
+	}
+	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
+		if reason, refused := errors.AsType[refusal](err); refused {
+			return fmt.Errorf("--%s is refused: %w", invalid.GetFlag().Name, reason)
+		}
 	}
 	found := unknownFlag.FindStringSubmatch(err.Error())
 	if found == nil {

@@ -33,7 +33,10 @@ var servicePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_-]*(\.[A-Za-z0-9
 // ValidateServiceName checks the full name of a service. Upper-case letters are allowed, as in
 // Docker Swarm. DNS ignores case. Dots are allowed, as in docker compose.
 func ValidateServiceName(name string) error {
-	if len(name) > maxName || !servicePattern.MatchString(name) || strings.ContainsAny(name[len(name)-1:], "_-") {
+	if len(name) > maxName {
+		return Errorf(CodeInvalid, "service name %q has %d characters: at most %d are possible; choose a shorter name for the stack or the service", name, len(name), maxName)
+	}
+	if !servicePattern.MatchString(name) || strings.ContainsAny(name[len(name)-1:], "_-") {
 		return Errorf(CodeInvalid, "service name %q: use 1 to %d letters, digits, -, _ and single dots, beginning and ending with a letter or digit", name, maxName)
 	}
 	return nil

@@ -59,6 +59,7 @@ func TestValidateServiceNames(t *testing.T) {
 		`"blog_api..v1": use`: {"blog_api..v1"},         // not a name in DNS
 		`"blog_api.": use`:    {"blog_api."},
 		`"blog_api-": use`:    {"blog_api-"},
+		"a shorter name":      {"blog_" + strings.Repeat("x", 59)},
 	} {
 		req := DeployRequest{Stack: "blog"}
 		for _, name := range append(names, "blog_phpMyAdmin") {
