@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,7 +15,7 @@ import (
 
 // testAttach uses tasks on all nodes from one: it runs programs in them, copies files and forwards a port.
 func testAttach(t *testing.T, c *cluster) {
-	told := c.hear(t, "n1")
+	began := time.Now()
 	const input = "typed\n"
 	for i, task := range c.mustServe(t, "probe_echo") {
 		name := fmt.Sprintf("echo.%d", task.Slot)
@@ -65,9 +66,13 @@ func testAttach(t *testing.T, c *cluster) {
 	}
 	cancel()
 	_ = forward.Wait()
-	for _, event := range []string{"exec", "run", "cp", "port-forward"} {
-		if !strings.Contains(told(), event) {
-			t.Errorf("the events do not show %s:\n%s", event, told())
+	await(t, patience, "the events show all of it", func() error {
+		told := strings.Fields(c.run(t, "n1", "events", "--since", began.Format(time.RFC3339), "--until", "0s", "--format", "{{.what}}"))
+		for _, event := range []string{"exec", "run", "cp", "port-forward"} {
+			if !slices.Contains(told, event) {
+				return fmt.Errorf("%s is not among %s", event, told)
+			}
 		}
-	}
+		return nil
+	})
 }

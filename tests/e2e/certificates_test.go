@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -79,13 +80,11 @@ func TestCertificates(t *testing.T) {
 	c.run(t, "n1", "cluster", "update", "--http-authority", authority.Directory, "--http-authority-roots", roots)
 	c.deploy(t, "door", "v1")
 
-	orders := func() (made []pebble.Order, err error) {
-		client := trusting(t, authority.Roots, c.outside().dial)
-		return get[[]pebble.Order](client, "https://"+authority.Directory[len("https://"):len(authority.Directory)-len(pebble.Directory)]+"/orders")
-	}
-	await(t, patience, "an order", func() error {
-		made, err := orders()
-		if err == nil && len(made) == 0 {
+	pebbleClient, pebbleURL := trusting(t, authority.Roots, c.outside().dial), strings.TrimSuffix(authority.Directory, pebble.Directory)
+	// Not at the order already: the next leader cannot know an order that is not stored yet.
+	await(t, patience, "a challenge", func() error {
+		n, err := get[int](pebbleClient, pebbleURL+"/challenges")
+		if err == nil && n == 0 {
 			err = fmt.Errorf("none yet: %s", c.run(t, left[0], "http", "ls"))
 		}
 		return err
@@ -102,7 +101,7 @@ func TestCertificates(t *testing.T) {
 			return err
 		})
 	}
-	made, err := orders()
+	made, err := get[[]pebble.Order](pebbleClient, pebbleURL+"/orders")
 	if diff := cmp.Diff([]pebble.Order{{Host: host}}, made); err != nil || diff != "" {
 		t.Errorf("orders (-want +got): %v\n%s", err, diff)
 	}

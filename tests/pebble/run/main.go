@@ -1,5 +1,6 @@
 // Command run serves Pebble and its name server at an address of a lab, for the arguments HOST=ADDRESS. It
-// prints a pebble.Server as JSON, and ends with its standard input. /orders has the accepted orders.
+// prints a pebble.Server as JSON, and ends with its standard input. /orders has the accepted orders, and
+// /challenges the number of requests about challenges.
 package main
 
 import (
@@ -62,6 +63,9 @@ func run(addr string, hosts []string) error {
 	mux := http.NewServeMux()
 	mux.Handle("/", server)
 	mux.HandleFunc("/orders", func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(server.Orders()) })
+	mux.HandleFunc("/challenges", func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(server.Requests(pebble.Challenge))
+	})
 	go func() { _ = http.Serve(listener, mux) }() //nolint:gosec // it needs no time limits
 	_, err = io.Copy(io.Discard, os.Stdin)
 	return err
