@@ -25,8 +25,8 @@ func newEventsCommand(c *cli) *cobra.Command {
 		Long: `Get real time events from the cluster until interrupted: changes of nodes, services, networks,
 secrets and configs, and tasks that start or end, with the reason. Events also show who used exec,
 run, cp or port-forward. With --format json, each line is an object. --since also shows past events:
-each manager keeps the latest 4096 in memory, until it restarts. For the history of a task, see
-orch why.`,
+each manager keeps them for 7 days. Of tasks that start and stop as planned, it keeps only those
+among the latest 4096 events, until it restarts. For the history of a task, see orch why.`,
 		Example: `  orch events --since 10m --filter service=blog_web
   orch events --since 2026-01-31T15:00:00 --until 2026-01-31T16:00:00 --filter type=node`,
 		Args: noArgs,

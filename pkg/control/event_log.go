@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
@@ -10,10 +11,12 @@ import (
 
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/history"
 )
 
 const (
-	// keptEvents is how many past events a manager keeps, in memory.
+	// keptEvents is how many past events a manager keeps in memory. Only these include the
+	// routine events of tasks.
 	keptEvents = 4096
 	// recordInterval is how long changes are collected before they are translated to events: that
 	// needs a snapshot, which is expensive during many small changes.
@@ -23,6 +26,10 @@ const (
 // eventLog has the latest events, for callers that ask for the past. Each manager has its own, so
 // that the next leader knows the past too. The zero value is empty.
 type eventLog struct {
+	self   api.NodeID
+	stored *history.Events // nil: only memory
+	log    *slog.Logger
+
 	mu     sync.Mutex
 	events []api.ClusterEvent // in order
 	index  api.Index          // the events up to here are recorded; 0: none
@@ -37,7 +44,7 @@ type arrival struct {
 	at     time.Time
 }
 
-// begin drops all events: there is a gap before index.
+// begin drops all events in memory: there is a gap before index.
 func (l *eventLog) begin(index api.Index, now time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -58,10 +65,40 @@ func (l *eventLog) flush(snapshot func() *api.Snapshot) {
 		return
 	}
 	snap := snapshot()
+	first := firstAsManager(l.self, snap, l.pending)
+	var events []api.ClusterEvent
 	for _, a := range l.pending {
-		l.add(eventsOf(snap, a.deltas, a.at))
+		message := eventsOf(snap, slices.DeleteFunc(slices.Clone(a.deltas), func(d store.Delta) bool { return d.Index < first }), a.at)
+		message.Index = a.deltas[len(a.deltas)-1].Index
+		l.add(message)
+		events = append(events, message.Events...)
 	}
 	l.pending = nil
+	if l.stored == nil {
+		return
+	}
+	if err := l.stored.Add(events); err != nil {
+		l.log.Warn("events will be missing after a restart", "err", err)
+	}
+}
+
+// firstAsManager returns the index from which pending changes have happened while this node was a
+// manager. A new manager copies the earlier ones, and does not know their times.
+func firstAsManager(self api.NodeID, snap *api.Snapshot, pending []arrival) (first api.Index) {
+	isManager := func(n *api.Node) bool { return n != nil && n.ID == self && n.Role == api.RoleManager }
+	if !isManager(snap.Nodes[self]) {
+		return snap.Index + 1
+	}
+	for _, a := range pending {
+		for _, d := range a.deltas {
+			for i, c := range d.Changes {
+				if isManager(c.Node) && (d.Before[i] == nil || !isManager(d.Before[i].Node)) {
+					first = d.Index
+				}
+			}
+		}
+	}
+	return first
 }
 
 // add is for callers that hold mu.
@@ -89,21 +126,46 @@ func (l *eventLog) since(then time.Time) *api.Events {
 	return message
 }
 
+// addStored completes a result of since with the stored events that memory lacks.
+func (l *eventLog) addStored(message *api.Events, then, now time.Time) {
+	if l.stored == nil || message.Kept.IsZero() {
+		return
+	}
+	known := make(map[api.ClusterEvent]bool, len(message.Events))
+	for _, e := range message.Events {
+		known[e] = true
+	}
+	var earlier []api.ClusterEvent
+	memory := message.Kept
+	for _, e := range l.stored.Read(now) {
+		if e.At.Before(message.Kept) {
+			message.Kept = e.At
+		}
+		if !e.At.Before(then) && !known[e] && !e.At.After(memory) {
+			earlier = append(earlier, e)
+		}
+	}
+	if !message.Kept.After(then) {
+		message.Kept = time.Time{}
+	}
+	message.Events = append(earlier, message.Events...)
+}
+
 // RecordEvents keeps the latest events until ctx ends.
 func (s *Server) RecordEvents(ctx context.Context) error {
-	begin := func() *store.Watch {
-		index := s.Replica.Index()
+	begin := func(index api.Index) *store.Watch {
 		s.past.begin(index, s.timestamp())
 		return s.Replica.Watch(index)
 	}
-	for watch := begin(); ; {
+	// After a restart Raft applies its log again. Those changes are not new.
+	for watch := begin(max(s.Replica.Index(), s.Replica.Raft.Stats().LastIndex)); ; {
 		err := s.recordFor(ctx, watch)
 		s.past.flush(s.Replica.Snapshot)
 		switch {
 		case ctx.Err() != nil:
 			return nil
 		case errors.Is(err, store.ErrTooOld): // a snapshot has replaced the state
-			watch = begin()
+			watch = begin(s.Replica.Index())
 		case err != nil:
 			return err
 		}

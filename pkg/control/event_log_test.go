@@ -9,6 +9,7 @@ import (
 
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/history"
 )
 
 // Networks, secrets and configs have events, but not when only their numbers change.
@@ -107,5 +108,50 @@ func TestPastEvents(t *testing.T) {
 	})
 	if diff := cmp.Diff([]string{"service one created: ", "service two created: "}, got); diff != "" {
 		t.Errorf("%v (-want +got):\n%s", err, diff)
+	}
+}
+
+// A new manager has no events of the changes that it has copied. After a restart it has the stored
+// events before those in memory, each once.
+func TestStoredEvents(t *testing.T) {
+	dir := t.TempDir()
+	at := func(minute int) time.Time { return t0.Add(time.Duration(minute) * time.Minute) }
+	worker, manager := api.Change{Node: &api.Node{ID: "me", Hostname: "n2", Role: api.RoleWorker}}, api.Change{Node: &api.Node{ID: "me", Hostname: "n2", Role: api.RoleManager}}
+	created := func(name string) api.Change { return api.Change{Service: &api.Service{Spec: spec(name)}} }
+	var log *eventLog
+	var index api.Index
+	start := func(minute int) {
+		log = &eventLog{self: "me", stored: history.NewEvents(dir)}
+		log.begin(index, at(minute))
+	}
+	apply := func(minute int, before *api.Change, c api.Change) {
+		index++
+		log.arrive(arrival{[]store.Delta{{Index: index, Changes: []api.Change{c}, Before: []*api.Change{before}}}, at(minute)})
+	}
+	flush := func(self api.Change) {
+		log.flush(func() *api.Snapshot {
+			return &api.Snapshot{Index: index, Nodes: map[api.NodeID]*api.Node{"me": self.Node}}
+		})
+	}
+	start(0)
+	apply(1, nil, created("copied"))
+	flush(worker)
+	apply(1, nil, created("also-copied"))
+	apply(1, &worker, manager)
+	apply(2, nil, created("before"))
+	flush(manager)
+	start(3)
+	apply(3, nil, created("after"))
+	flush(manager)
+	for since, want := range map[int][]string{
+		0: {"node n2 promoted: ", "service before created: ", "service after created: "},
+		2: {"service before created: ", "service after created: "},
+		3: {"service after created: "},
+	} {
+		got := log.since(at(since))
+		log.addStored(got, at(since), at(9))
+		if diff := cmp.Diff(want, inWords(got)); diff != "" || got.Index != index || got.Kept.Equal(at(1)) != (since == 0) || since > 0 && !got.Kept.IsZero() {
+			t.Errorf("since minute %d: up to %d, kept from %v (-want +got):\n%s", since, got.Index, got.Kept, diff)
+		}
 	}
 }

@@ -32,6 +32,7 @@ func (s *Server) Events(ctx context.Context, req *api.EventsRequest, send func(*
 	if message.Index == 0 && !req.Since.IsZero() {
 		s.past.flush(s.Replica.Snapshot)
 		message = s.past.since(req.Since)
+		s.past.addStored(message, req.Since, s.timestamp())
 	}
 	if message.Index == 0 {
 		message.Index = s.Replica.Index()

@@ -60,7 +60,10 @@ type Server struct {
 func New(cfg Config) *Server {
 	s := &Server{Config: cfg, mux: rpc.NewMux(), views: newViews(cfg.Replica.Snapshot, cfg.Now)}
 	s.self = rpc.NewHandlerClient(s)
-	s.history = history.New(cfg.HistoryDir)
+	s.history, s.past.self, s.past.log = history.New(cfg.HistoryDir), cfg.Node, cfg.Log
+	if cfg.HistoryDir != "" {
+		s.past.stored = history.NewEvents(cfg.HistoryDir)
+	}
 	s.finish = sync.OnceValue(s.refuseCalls)
 	s.reports = rpc.NewLimiter[api.NodeID](reportBurst, reportEvery, cfg.Now)
 	s.reported = rpc.NewLimiter[api.NodeID](reportKBBurst, reportKBEvery, cfg.Now)

@@ -1,7 +1,9 @@
 package dataplane
 
 import (
+	"fmt"
 	"net/netip"
+	"time"
 
 	"github.com/orch-dev/orch/bpf"
 	"github.com/orch-dev/orch/pkg/api"
@@ -24,8 +26,13 @@ func (d *Dataplane) Traffic() (map[netip.Addr]api.Traffic, error) {
 			if sum.Packets == 0 {
 				continue
 			}
+			var handshakes bpf.OrchHandshakeSum
+			if err := v.maps["handshake_sums"].Lookup(id, &handshakes); err != nil {
+				return nil, fmt.Errorf("read handshake_sums: %w", err)
+			}
 			t := traffic[addrOf(b.Addr)]
-			t.New += sum.Flows
+			t.New, t.Handshakes = t.New+sum.Flows, t.Handshakes+handshakes.Count
+			t.HandshakeTime += time.Duration(handshakes.Micros) * time.Microsecond
 			used[id], traffic[addrOf(b.Addr)] = b.Addr, t
 		}
 		return traffic, nil

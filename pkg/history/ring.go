@@ -2,8 +2,6 @@ package history
 
 import (
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
 	"strconv"
 	"sync"
@@ -70,16 +68,8 @@ func (r *ring) file(start time.Time) string {
 
 // load reads a step's file. A file that is missing, damaged or from another time has no series.
 func (r *ring) load(start time.Time, each func(key, sums)) {
-	if r.dir == "" {
-		return
-	}
-	f, err := os.Open(r.file(start))
-	if err != nil {
-		return
-	}
-	defer func() { _ = f.Close() }()
-	if data, err := io.ReadAll(io.LimitReader(f, maxStepSize)); err == nil {
-		decodeStep(data, start, each)
+	if r.dir != "" {
+		decodeStep(readAtMost(r.file(start), maxStepSize), start, each)
 	}
 }
 
@@ -92,27 +82,4 @@ func (r *ring) save() error {
 	}
 	r.unsaved = 0
 	return nil
-}
-
-// overwrite replaces a file's content in place, which most file systems allow on a full disk.
-func overwrite(path string, data []byte) error {
-	f, err := create(path, 0)
-	if err != nil {
-		return err
-	}
-	if _, err = f.Write(data); err == nil {
-		err = f.Truncate(int64(len(data)))
-	}
-	if closeErr := f.Close(); err == nil {
-		err = closeErr
-	}
-	return err
-}
-
-// create opens a file for writing, and creates it and its directory if necessary.
-func create(path string, flags int) (*os.File, error) {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return nil, err
-	}
-	return os.OpenFile(path, os.O_WRONLY|os.O_CREATE|flags, 0o600)
 }
