@@ -48,8 +48,7 @@ var dockerCommands = map[string]string{
 	"push":   "use `docker push`; `orch deploy` also copies local images to the nodes without a registry",
 	"login":  "use `docker login`; `orch deploy --with-registry-auth` sends the credentials to the nodes",
 	"attach": "use `orch service logs -f SERVICE`, or `orch exec -it SERVICE sh`",
-	"top":    "use `docker stats` on a node; `orch service ps SERVICE` shows which",
-	"stats":  "use `docker stats` on a node; `orch service ps SERVICE` shows which",
+	"stats":  "use `orch top`",
 	"config": "use `orch stack config`",
 
 	"service restart": "use `orch restart SERVICE`",

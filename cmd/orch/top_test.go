@@ -1,0 +1,232 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+	"unicode/utf8"
+
+	"github.com/google/go-cmp/cmp"
+	"golang.org/x/sys/unix"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/plain"
+	"github.com/orch-dev/orch/pkg/rpc"
+)
+
+func topCluster() *overview.Cluster {
+	now := time.Date(2030, 1, 2, 14, 2, 0, 0, time.Local)
+	service := func(name string, status api.ServiceStatus) api.ServiceEntry {
+		return api.ServiceEntry{Service: api.Service{ID: api.ServiceID(name), Spec: api.ServiceSpec{Name: name}}, Status: status}
+	}
+	web := api.Usage{CPU: 1.25, Memory: 340 << 20, Connections: 12, NewConnections: 2.5, Handshake: 1200 * time.Microsecond}
+	db := api.Usage{CPU: 0.1, Memory: 3 << 30, Connections: 40}
+	c := &overview.Cluster{
+		Nodes: []api.NodeEntry{
+			{Node: api.Node{ID: "1", Hostname: "n1", State: api.NodeReady}, Leader: true},
+			{Node: api.Node{ID: "2", Hostname: "n2", State: api.NodeDown}, SeenAgo: 4 * time.Minute},
+		},
+		Services: []api.ServiceEntry{
+			service("shop_db", api.ServiceStatus{Desired: 1, Running: 1, Converged: true}),
+			service("shop_web", api.ServiceStatus{Desired: 2, Running: 1, Unplaceable: true, Reason: "no node has memory"}),
+		},
+		Events: []api.ClusterEvent{
+			{At: now.Add(-time.Hour), Kind: api.KindService, Name: "shop_web", What: "scaled", Why: "from 1 to 2 replicas"},
+			{At: now.Add(-10 * time.Second), Kind: api.KindNode, Name: "n2", What: "down"},
+		},
+		Usage: &api.ClusterUsage{
+			At: now,
+			Nodes: []api.NodeUsage{
+				{ID: "1", Name: "n1", Usage: api.Usage{CPU: 1.5, Memory: 4 << 30, Connections: 52, NewConnections: 2.5}, Tasks: 2, CPUs: 4, MemoryTotal: 8 << 30, Disks: []api.DiskUsage{{Size: 10, Free: 6}}},
+				{ID: "2", Name: "n2", Error: "is down"},
+			},
+			Services: []api.ServiceUsage{{ID: "shop_db", Name: "shop_db", Usage: db, Tasks: 1}, {ID: "shop_web", Name: "shop_web", Usage: web, Tasks: 1}},
+			Tasks: []api.TaskUsage{
+				{Name: "shop_db.1", Service: "shop_db", Node: "n1", Usage: db, MemoryLimit: 4 << 30},
+				{Name: "shop_web.1", Service: "shop_web", Node: "n1", Usage: web},
+			},
+		},
+	}
+	c.Usage.Services[1].Requests = 120
+	return c
+}
+
+// serveTop answers as a manager of the cluster would. While gone is set, it fails.
+func serveTop(t *testing.T, c *overview.Cluster, gone *atomic.Bool) (host string) {
+	mux := rpc.NewMux()
+	rpc.Handle(mux, api.ProcUsage, func(context.Context, *api.UsageRequest) (*api.ClusterUsage, error) { return c.Usage, nil })
+	rpc.Handle(mux, api.ProcNodes, func(context.Context, *api.NodesRequest) (*api.NodeList, error) {
+		return &api.NodeList{Nodes: c.Nodes}, nil
+	})
+	rpc.Handle(mux, api.ProcServices, func(_ context.Context, req *api.ServicesRequest) (*api.ServiceList, error) {
+		if len(req.Services) == 0 {
+			return &api.ServiceList{Services: c.Services}, nil
+		}
+		return &api.ServiceList{Services: c.Services[:1]}, wanted(req.Services, "shop_db")
+	})
+	rpc.HandleStream(mux, api.ProcEvents, func(_ context.Context, req *api.EventsRequest, send func(*api.Events) error) error {
+		return send(&api.Events{Events: slices.DeleteFunc(slices.Clone(c.Events), func(e api.ClusterEvent) bool { return e.At.Before(req.Since) })})
+	})
+	return "unix://" + serveLocal(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case gone.Load():
+			rpc.WriteError(w, r, api.Errorf(api.CodeUnavailable, "gone %s", said))
+		case leaderOf(c.Nodes) == "" && api.Procedures[r.URL.Path].By == api.ByLeader && rpc.ReadOf(r) != api.ReadStale:
+			rpc.WriteError(w, r, api.Errorf(api.CodeUnavailable, "no quorum"))
+		default:
+			mux.ServeHTTP(w, r)
+		}
+	}))
+}
+
+func TestTopPrints(t *testing.T) {
+	const head = `14:02:00   1/2 nodes   2 services   2 tasks
+
+BROKEN   n2 down 4m: it gives no sign of life
+         shop_web 1/2: no node has memory
+CHANGED  10s ago  node n2 down
+          1h ago  service shop_web scaled: from 1 to 2 replicas
+
+NODE   TASKS    CORES   CPU    MEMORY   MEM   DISK   CONNS   NEW/S   NOTE
+n1         2   1.50/4   38%   4.0 GiB   50%    40%      52     2.5
+n2         -        -     -         -     -      -       -       -   is down
+
+`
+	host := serveTop(t, topCluster(), new(atomic.Bool))
+	for args, want := range map[string]string{
+		"": head + `SERVICE    TASKS   CORES    MEMORY   CONNS   NEW/S   REQ/S   HANDSHAKE
+shop_web   1/2      1.25   340 MiB      12     2.5     120      1.2 ms
+shop_db    1/1      0.10   3.0 GiB      40       0
+`,
+		"shop_db": head + `TASK        NODE   CORES    MEMORY   OF LIMIT   CONNS   NEW/S   HANDSHAKE
+shop_db.1   n1      0.10   3.0 GiB        75%      40       0
+`,
+		"--sort memory --format {{.name}}":                    "n1\nn2\nshop_db\nshop_web\n",
+		"--sort connections --tasks --format {{.name}}":       "n1\nn2\nshop_db.1\nshop_web.1\n",
+		"--format {{.kind}},{{.cpu}},{{.error}},{{.problem}}": "node,1.5,,\nnode,0,is down,down 4m: it gives no sign of life\nservice,1.25,,1/2: no node has memory\nservice,0.1,,\n",
+	} {
+		got, err := orch(append([]string{"top", "--host", host}, strings.Fields(args)...)...)
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("%s: %v (-want +got):\n%s", args, err, diff)
+		}
+	}
+	for args, want := range map[string]string{"--sort disk": "give cpu, memory", "nothing": "nothing", "--format yaml": "give table, json"} {
+		if _, err := orch(append([]string{"top", "--host", host}, strings.Fields(args)...)...); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", args, err, want)
+		}
+	}
+}
+
+func TestTopWithoutLeader(t *testing.T) {
+	c := topCluster()
+	c.Nodes[0].Leader = false
+	if got, err := orch("top", "--host", serveTop(t, c, new(atomic.Bool))); err != nil || !strings.Contains(got, "BROKEN   cluster no leader") {
+		t.Errorf("%v\n%s", err, got)
+	}
+}
+
+// A large cluster with hostile text fits every terminal. On 80 by 24 each part has lines.
+func TestTopFits(t *testing.T) {
+	c := topCluster()
+	for i := range 50 {
+		name := fmt.Sprint(said, strings.Repeat("-long", i))
+		c.Nodes = append(c.Nodes, api.NodeEntry{Node: api.Node{Hostname: name}})
+		c.Events = append(c.Events, api.ClusterEvent{Name: name, Why: said})
+		c.Usage.Nodes = append(c.Usage.Nodes, api.NodeUsage{Name: name, Error: said})
+		c.Usage.Services = append(c.Usage.Services, api.ServiceUsage{Name: name, Tasks: 2, Unmeasured: 1})
+		c.Usage.Tasks = append(c.Usage.Tasks, api.TaskUsage{Name: name, Node: name})
+	}
+	for _, tasks := range []bool{false, true} {
+		view := topView{order: "cpu", tasks: tasks}
+		for _, height := range []int{0, 1, 7, 11, 23, 200} {
+			for _, width := range []int{1, 40, 80, 200} {
+				lines := view.lines(c, height, width)
+				if len(lines) > height {
+					t.Errorf("%d lines in a height of %d", len(lines), height)
+				}
+				for _, l := range lines {
+					if utf8.RuneCountInString(l.text) > width || strings.ContainsAny(l.text, "\n\t") || strings.ContainsFunc(l.text, plain.Steers) {
+						t.Errorf("in a width of %d: %q", width, l.text)
+					}
+				}
+			}
+		}
+		if text := fmt.Sprint(view.lines(c, 23, 80)); !regexp.MustCompile(`BROKEN.*more problems.*CHANGED.*NODE \(. of 52\).*DISK.*\(. of 52\).*CONNS.*340 MiB`).MatchString(text) {
+			t.Errorf("on 80 by 24: %s", text)
+		}
+	}
+}
+
+// In a terminal top follows keys, the size and the manager, and leaves the terminal as it was.
+func TestTopInTerminal(t *testing.T) {
+	var gone atomic.Bool
+	host := serveTop(t, topCluster(), &gone)
+	user, tty := openTerminal(t)
+	modes := func() unix.Termios {
+		modes, err := unix.IoctlGetTermios(int(tty.Fd()), unix.TCGETS)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return *modes
+	}
+	before := modes()
+	var mu sync.Mutex
+	var shown string
+	go func() {
+		for buffer := make([]byte, 4096); ; {
+			n, err := user.Read(buffer)
+			if err != nil {
+				return
+			}
+			mu.Lock()
+			shown += string(buffer[:n])
+			mu.Unlock()
+		}
+	}()
+	await := func(pattern string) {
+		t.Helper()
+		for end := time.Now().Add(time.Minute); ; time.Sleep(time.Millisecond) {
+			mu.Lock()
+			screen := shown[max(0, strings.LastIndex(shown, "\x1b[1H")):]
+			mu.Unlock()
+			if regexp.MustCompile(pattern).MatchString(screen) {
+				return
+			} else if time.Now().After(end) {
+				t.Fatalf("%q lacks %q", screen, pattern)
+			}
+		}
+	}
+	root, ended := newRootCommand(), make(chan error, 1)
+	root.SetIn(tty)
+	root.SetOut(terminal{tty})
+	root.SetArgs([]string{"top", "--host", host})
+	go func() { ended <- root.ExecuteContext(t.Context()) }()
+	await(`shop_web   1/2.*shop_db.*\[24H.*by cpu`)
+	fmt.Fprint(user, "m")
+	await(`shop_db    1/1.*shop_web.*by memory`)
+	fmt.Fprint(user, "tc")
+	await(`shop_web\.1.*shop_db\.1.*by cpu`)
+	if err := unix.IoctlSetWinsize(int(tty.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Row: 30, Col: 100}); err != nil {
+		t.Fatal(err)
+	}
+	await(`\[30H.*by cpu`) // with the next refresh: this is not the process's own terminal
+	await(`CHANGED  10s ago  node n2 down[^a]* 1h ago`)
+	gone.Store(true)
+	await(`shop_db\.1.*NOT LIVE: gone \\u001b`)
+	fmt.Fprint(user, "q")
+	if err := within(t, "the end", ended); err != nil {
+		t.Error(err)
+	}
+	await(regexp.QuoteMeta(leaveScreen) + "$")
+	if after := modes(); after != before {
+		t.Errorf("the terminal's modes are %+v, and were %+v", after, before)
+	}
+}
