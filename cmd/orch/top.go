@@ -224,17 +224,18 @@ func (v topView) rows(c *overview.Cluster) (nodes, workload []topRow) {
 }
 
 func serviceRows(c *overview.Cluster) (rows []topRow) {
-	desired := make(map[api.ServiceID]int)
+	replicas := make(map[api.ServiceID]string)
 	for _, s := range c.Services {
-		desired[s.ID] = s.Status.Desired
+		wanted := s.Status.Desired - s.Status.Completed
 		if s.Status.Mode.Job() {
-			desired[s.ID] = s.Status.MaxConcurrent
+			wanted = min(wanted, s.Status.MaxConcurrent)
 		}
+		replicas[s.ID] = fmt.Sprintf("%d/%d", s.Status.Running, max(wanted, 0))
 	}
 	for _, s := range c.Usage.Services {
 		row := topRow{
 			Kind: api.KindService, ID: string(s.ID), Name: s.Name, Usage: s.Usage, Tasks: s.Tasks,
-			replicas: fmt.Sprintf("%d/%d", s.Tasks, desired[s.ID]),
+			replicas: cmp.Or(replicas[s.ID], fmt.Sprint(s.Tasks)),
 		}
 		if s.Unmeasured > 0 {
 			row.Error, row.unmeasured = "lacks the figures of "+overview.Counted(s.Unmeasured, "task"), s.Unmeasured == s.Tasks

@@ -3,7 +3,6 @@ package control
 import (
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"sync"
 	"time"
@@ -24,8 +23,12 @@ const (
 )
 
 // Usage returns the present load of the cluster.
-func (s *Server) Usage(_ context.Context, req *api.UsageRequest) (*api.ClusterUsage, error) {
-	usage := *s.sample(usageAge, usageAge)
+func (s *Server) Usage(ctx context.Context, req *api.UsageRequest) (*api.ClusterUsage, error) {
+	shared, err := s.sample(ctx, usageAge, usageAge)
+	if err != nil {
+		return nil, err
+	}
+	usage := *shared
 	if !req.Tasks {
 		usage.Tasks = nil
 	}
@@ -69,7 +72,9 @@ func (s *Server) RecordUsage(ctx context.Context) error {
 		case <-time.After(now.Truncate(history.Interval).Add(history.Interval).Sub(now)):
 		}
 		middle := s.timestamp().Add(-history.Interval / 2) // of the step that has ended
-		report(s.history.Add(middle, s.sample(history.Interval, 0)))
+		if usage, err := s.sample(ctx, history.Interval, 0); err == nil {
+			report(s.history.Add(middle, usage))
+		}
 	}
 }
 
@@ -80,67 +85,70 @@ type loads struct {
 	taken    time.Time
 
 	mu    sync.Mutex
-	nodes map[api.NodeID]*nodeLoad
+	nodes map[api.NodeID]nodeLoad
 }
 
 // nodeLoad is a node's latest answer, or the reason why there is none.
 type nodeLoad struct {
 	load    *api.Load
 	failure string
+	slow    bool          // the last call has taken loadWait or longer
 	asking  chan struct{} // closed at the end of the call in progress; nil: none
 }
 
 // sample returns the load during the last span, or the latest sample if that is younger than age.
-// The result is shared.
-func (s *Server) sample(span, age time.Duration) *api.ClusterUsage {
+// The result is shared. It fails only if ctx ends.
+func (s *Server) sample(ctx context.Context, span, age time.Duration) (*api.ClusterUsage, error) {
 	l := &s.loads
 	l.sampling.Lock()
 	defer l.sampling.Unlock()
 	if since := s.Now().Sub(l.taken); l.latest != nil && since >= 0 && since < age {
-		return l.latest
+		return l.latest, nil
 	}
-	patience, cancel := context.WithTimeout(context.Background(), loadWait)
+	patience, cancel := context.WithTimeout(ctx, loadWait)
 	defer cancel()
-	for _, answered := range s.askLoads(span) {
+	calls := s.askLoads(span)
+	for _, ended := range calls {
 		select {
-		case <-answered:
+		case <-ended:
 		case <-patience.Done():
 		}
 	}
-	l.latest, l.taken = sumUsage(s.Replica.Snapshot(), l.answers(), s.timestamp()), s.Now()
-	return l.latest
+	if ctx.Err() != nil {
+		return nil, api.Errorf(api.CodeUnavailable, "the nodes were not asked for their load: %v", ctx.Err())
+	}
+	l.latest, l.taken = sumUsage(s.Replica.Snapshot(), l.answers(calls), s.timestamp()), s.Now()
+	return l.latest, nil
 }
 
-// askLoads calls all nodes, and returns the calls to wait for. Those to nodes that failed the last
-// time are not among them: a dead node must not delay each sample.
-func (s *Server) askLoads(span time.Duration) (calls []chan struct{}) {
+// askLoads calls all nodes, and returns the calls to wait for. A node that is slow or dead must not
+// delay each sample.
+func (s *Server) askLoads(span time.Duration) map[api.NodeID]chan struct{} {
 	l, nodes := &s.loads, s.Replica.Snapshot().Nodes
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.nodes == nil {
-		l.nodes = make(map[api.NodeID]*nodeLoad)
+		l.nodes = make(map[api.NodeID]nodeLoad)
 	}
-	maps.DeleteFunc(l.nodes, func(id api.NodeID, _ *nodeLoad) bool { return nodes[id] == nil })
+	maps.DeleteFunc(l.nodes, func(id api.NodeID, _ nodeLoad) bool { return nodes[id] == nil })
+	calls := make(map[api.NodeID]chan struct{})
 	for id, node := range nodes {
-		if l.nodes[id] == nil {
-			l.nodes[id] = &nodeLoad{}
-		}
 		n := l.nodes[id]
-		if n.asking != nil {
-			continue
+		if n.asking == nil {
+			n.asking = make(chan struct{})
+			l.nodes[id] = n
+			go func() {
+				defer close(n.asking)
+				start := s.Now()
+				load, failure := s.askLoad(node, span)
+				l.mu.Lock()
+				defer l.mu.Unlock()
+				l.nodes[id] = nodeLoad{load: load, failure: failure, slow: s.Now().Sub(start) >= loadWait}
+			}()
 		}
-		n.asking = make(chan struct{})
-		if n.failure == "" {
-			n.load = nil
-			calls = append(calls, n.asking)
+		if dead := n.load == nil && node.State == api.NodeDown; !n.slow && !dead {
+			calls[id] = n.asking
 		}
-		go func() {
-			load, failure := s.askLoad(node, span)
-			l.mu.Lock()
-			defer l.mu.Unlock()
-			close(n.asking)
-			*n = nodeLoad{load: load, failure: failure}
-		}()
 	}
 	return calls
 }
@@ -149,13 +157,14 @@ func (s *Server) askLoad(node *api.Node, span time.Duration) (load *api.Load, fa
 	ctx, cancel := context.WithTimeout(context.Background(), loadTimeout)
 	defer cancel()
 	load, err := rpc.Call[api.LoadRequest, api.Load](ctx, s.Peers.Node(node), api.ProcLoad, &api.LoadRequest{Span: span})
+	_, answered := errors.AsType[*api.Error](err)
 	switch {
 	case errors.Is(err, rpc.ErrUnknownProcedure):
 		return nil, "runs an older version of orch, which measures no load"
-	case ctx.Err() != nil && err != nil:
-		return nil, noAnswer
+	case answered:
+		return nil, err.Error()
 	case err != nil:
-		return nil, fmt.Sprintf("%s: %v", noAnswer, err)
+		return nil, noAnswer
 	case load.Span < time.Millisecond:
 		return nil, "has measured nothing"
 	}
@@ -164,13 +173,14 @@ func (s *Server) askLoad(node *api.Node, span time.Duration) (load *api.Load, fa
 
 const noAnswer = "does not answer"
 
-// answers returns a copy of the latest answers.
-func (l *loads) answers() map[api.NodeID]nodeLoad {
+// answers returns the latest answers. It drops those of nodes whose awaited calls are still open.
+func (l *loads) answers(awaited map[api.NodeID]chan struct{}) map[api.NodeID]nodeLoad {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	answers := make(map[api.NodeID]nodeLoad, len(l.nodes))
-	for id, n := range l.nodes {
-		answers[id] = *n
+	for id, call := range awaited {
+		if l.nodes[id].asking == call {
+			l.nodes[id] = nodeLoad{slow: true, asking: call}
+		}
 	}
-	return answers
+	return maps.Clone(l.nodes)
 }

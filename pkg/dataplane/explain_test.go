@@ -177,6 +177,10 @@ func testFrontends(t *testing.T, c *cluster) {
 	if err != nil || len(list) != 3 {
 		t.Fatalf("%+v, %v", list, err)
 	}
+	traffic, err := c.nodes[0].dp.Traffic()
+	if at := traffic[c.web[1].addr]; err != nil || len(traffic) != 1 || at.Open != 1 || at.New != 1 {
+		t.Errorf("traffic at the ingress node: %+v, %v", traffic, err)
+	}
 	got := list[0]
 	got.Packets, got.Bytes, got.NewFlows = 0, 0, 0
 	for i := range got.Backends {

@@ -35,7 +35,7 @@ func (m *member) containers() (map[api.TaskID]string, error) {
 		view = g.replica.Snapshot()
 	}
 	if view == nil {
-		return nil, api.Errorf(api.CodeUnavailable, "it does not know its tasks yet")
+		return nil, api.Errorf(api.CodeUnavailable, "does not know its tasks yet")
 	}
 	containers := make(map[api.TaskID]string)
 	for id, t := range view.Tasks {

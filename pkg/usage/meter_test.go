@@ -53,6 +53,10 @@ func TestLayouts(t *testing.T) {
 	for version, files := range map[string]func(string, time.Duration) map[string]string{"v1": v1, "v2": v2} {
 		for _, group := range []string{"docker/" + id, "system.slice/docker-" + id + ".scope", "my.slice/my-tasks.slice/docker-" + id + ".scope"} {
 			c := cgroups{root: t.TempDir()}
+			write(t, c.root, map[string]string{"cpu,cpuacct/tasks": ""})
+			if err := os.Symlink("cpu,cpuacct", filepath.Join(c.root, "cpuacct")); err != nil { // as systemd mounts version 1
+				t.Fatal(err)
+			}
 			write(t, c.root, files(group, time.Second))
 			write(t, c.root, files(group+"/init.scope", time.Millisecond))
 			write(t, c.root, files("docker/"+strings.Repeat("0", 64), time.Hour))
