@@ -47,7 +47,7 @@ func New() *Store {
 // So older managers can read them during an upgrade, until the cluster uses a new feature.
 const (
 	formatVersion = routesVersion // the highest
-	routesVersion = 3             // supports HTTP routes, the front door and its settings
+	routesVersion = 3             // supports HTTP routes, the front door, its settings, and the web page
 	filesVersion  = 2             // supports files
 	firstVersion  = 1
 )
@@ -57,7 +57,7 @@ func versionOf(c *api.Change) int {
 	routed := func(s *api.ServiceSpec) bool { return s != nil && (len(s.HTTP) > 0 || s.Task.Door) }
 	switch svc := c.Service; {
 	case svc != nil && (routed(&svc.Spec) || routed(svc.Previous) || routed(svc.Deployed)),
-		c.Task != nil && c.Task.Spec.Door, c.Cluster != nil && c.Cluster.HTTP != nil:
+		c.Task != nil && c.Task.Spec.Door, c.Cluster != nil && (c.Cluster.HTTP != nil || c.Cluster.UI != nil):
 		return routesVersion
 	case c.File != nil:
 		return filesVersion

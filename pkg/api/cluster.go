@@ -75,6 +75,8 @@ type Cluster struct {
 	Return Return `json:"return,omitempty"`
 	// HTTP configures the front door; nil: defaults.
 	HTTP *HTTPSettings `json:"http,omitempty"`
+	// UI is nil unless the managers serve the web page.
+	UI *UISettings `json:"ui,omitempty"`
 }
 
 // FenceLease is how long a node may run singletons after it sent a report that the leader

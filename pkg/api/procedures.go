@@ -138,6 +138,11 @@ var (
 	ProcAddUser    = row("/orch.cluster/AddUser", AccessAdmin, ByLeader, Writes)    // AddUserRequest -> UserAccess
 	ProcRemoveUser = row("/orch.cluster/RemoveUser", AccessAdmin, ByLeader, Writes) // RemoveUserRequest -> Empty
 
+	// Sessions of the web page. Workers get no link.
+	ProcUILink    = row("/orch.cluster/UILink", AccessKnown, ByLeader, Writes)      // UILinkRequest -> UILink
+	ProcUISignIn  = row("/orch.cluster/UISignIn", AccessManager, ByLeader, Writes)  // UISecret, a code -> UISecret, a token
+	ProcUISignOut = row("/orch.cluster/UISignOut", AccessManager, ByLeader, Writes) // UISecret, a token -> Empty
+
 	ProcJoinTokens  = row("/orch.cluster/JoinTokens", AccessAdmin, ByLeader, Reads)   // Empty -> JoinTokens
 	ProcRotateToken = row("/orch.cluster/RotateToken", AccessAdmin, ByLeader, Writes) // RotateTokenRequest -> JoinTokens
 	ProcNodes       = row("/orch.cluster/Nodes", AccessViewer, ByLeader, Reads)       // NodesRequest -> NodeList

@@ -121,6 +121,8 @@ type UpdateClusterRequest struct {
 	GossipKeyLife   *time.Duration `json:"gossipKeyLife,omitempty"`
 	Return          *Return        `json:"return,omitempty"`
 	HTTP            *HTTPChange    `json:"http,omitempty"`
+	UI              *bool          `json:"ui,omitempty"` // managers serve the web page
+	UIPort          *uint16        `json:"uiPort,omitempty"`
 }
 
 // UpdateClusterResponse answers an UpdateClusterRequest.
@@ -149,6 +151,7 @@ type ClusterSettings struct {
 	Rekeying        []string      `json:"rekeying,omitempty"` // hostnames of nodes that have not completed the step Gossip
 	Retiming        []string      `json:"retiming,omitempty"` // hostnames of live managers with another election timeout
 	HTTP            HTTPSettings  `json:"http"`
+	UIPort          uint16        `json:"uiPort,omitempty"` // of the web page on managers; 0: it is off
 }
 
 // UnlockKeyRequest asks for the unlock key.

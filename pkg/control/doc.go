@@ -26,6 +26,7 @@
 //	               manage nodes, managers, users, join tokens and certificates
 //	settings.go, backup.go, rebalance.go
 //	               change settings and keys, back up the state, spread tasks again
+//	ui.go          switches the web page on, and keeps its sessions
 //	find.go        finds objects by the names that users give
 //
 // Calls of agents:

@@ -28,6 +28,9 @@ func (s *Server) ClusterSettings(context.Context, *api.Empty) (*api.ClusterSetti
 	if c.HTTP != nil {
 		settings.HTTP = *c.HTTP
 	}
+	if c.UI != nil {
+		settings.UIPort = c.UI.Port
+	}
 	if external := c.Issuer().External; external != nil {
 		settings.External = external.URL
 	}
@@ -49,6 +52,9 @@ func (s *Server) UpdateCluster(ctx context.Context, req *api.UpdateClusterReques
 	if *req == (api.UpdateClusterRequest{}) {
 		return nil, api.Errorf(api.CodeInvalid, "say what to change of the cluster: see `orch cluster update --help`")
 	}
+	if err := s.checkUIPort(ctx, req); err != nil {
+		return nil, err
+	}
 	res := &api.UpdateClusterResponse{}
 	if err := s.changeCluster(ctx, func(snap *api.Snapshot, next *api.Cluster) error {
 		if external := next.Issuer().External; external != nil && req.CertificateLife != nil {
@@ -56,6 +62,9 @@ func (s *Server) UpdateCluster(ctx context.Context, req *api.UpdateClusterReques
 		}
 		res.UnlockKey = s.autolock(next, req.Autolock)
 		setCluster(next, req)
+		if err := setUI(snap, next, req); err != nil {
+			return err
+		}
 		if err := next.ValidateSettings(); err != nil || req.HTTP == nil {
 			return err
 		}

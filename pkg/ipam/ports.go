@@ -104,6 +104,9 @@ func reserved(snap *api.Snapshot, port api.Port) string {
 	case portKey{api.MetricsPort, api.TCP}:
 		return "metrics"
 	}
+	if ui := snap.Cluster.UI; ui != nil && port.Published == ui.Port && port.Protocol == api.TCP {
+		return "web page"
+	}
 	for _, n := range snap.Nodes {
 		if port.Published == n.APIPort && port.Protocol == api.TCP {
 			return "API"
