@@ -128,7 +128,7 @@ func (m *Manager) step(ctx context.Context, jobs *sync.WaitGroup) time.Duration 
 	if err := m.commit(ctx, plan.Changes); err != nil {
 		return commitDelay
 	}
-	if len(plan.Issue) > 0 {
+	if len(plan.Issue) > 0 || plan.Authority {
 		if err := m.issue(ctx, plan.Issue); err != nil {
 			if ctx.Err() == nil {
 				m.Log.Warn("cannot issue certificates for the front door", "err", err)

@@ -8,6 +8,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"io"
+	"net/netip"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -48,23 +49,35 @@ func NewDoorAuthority(rand io.Reader, cluster *api.Cluster, now time.Time) (api.
 
 // IssueHost returns a new key with a certificate (PEM) for a host name, for servers only.
 func IssueHost(rand io.Reader, authority *api.DoorAuthority, host string, life time.Duration, now time.Time) ([]byte, *x509.Certificate, error) {
+	return IssueHosts(rand, authority, []string{host}, life, now)
+}
+
+// IssueHosts is IssueHost for several host names and IP addresses.
+func IssueHosts(rand io.Reader, authority *api.DoorAuthority, hosts []string, life time.Duration, now time.Time) ([]byte, *x509.Certificate, error) {
 	issuer, err := LoadAuthority(authority.Authority)
 	if err != nil {
 		return nil, nil, err
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand)
 	if err != nil {
-		return nil, nil, fmt.Errorf("create the key of %s: %w", host, err)
+		return nil, nil, fmt.Errorf("create the key of %s: %w", hosts[0], err)
 	}
-	cert, err := create(rand, &x509.Certificate{
-		DNSNames:    []string{host},
+	template := &x509.Certificate{
 		NotBefore:   now.Add(-backdate),
 		NotAfter:    now.Add(life),
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
-	}, issuer.cert, key.Public(), issuer.key)
+	}
+	for _, host := range hosts {
+		if addr, err := netip.ParseAddr(host); err == nil {
+			template.IPAddresses = append(template.IPAddresses, addr.AsSlice())
+		} else {
+			template.DNSNames = append(template.DNSNames, host)
+		}
+	}
+	cert, err := create(rand, template, issuer.cert, key.Public(), issuer.key)
 	if err != nil {
-		return nil, nil, fmt.Errorf("issue a certificate for %s: %w", host, err)
+		return nil, nil, fmt.Errorf("issue a certificate for %s: %w", hosts[0], err)
 	}
 	private, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {

@@ -28,10 +28,12 @@ type Job struct {
 
 // Plan is what is to do now.
 type Plan struct {
-	Jobs    []Job        // for ACME authorities
-	Issue   []Job        // for the front door's own authority
-	Changes []api.Change // to commit at once
-	Wake    time.Time    // when to plan again if the state does not change; zero: never
+	Jobs  []Job // for ACME authorities
+	Issue []Job // for the front door's own authority
+	// Authority: the web page needs the front door's own authority, and there is none.
+	Authority bool
+	Changes   []api.Change // to commit at once
+	Wake      time.Time    // when to plan again if the state does not change; zero: never
 }
 
 // Planner makes plans. It remembers decoded files, because most do not change from plan to plan.
@@ -47,6 +49,7 @@ func (p *Planner) Plan(snap *api.Snapshot, now time.Time, busy map[string]bool) 
 	var plan Plan
 	p.decode(snap)
 	authority, settings := OwnAuthority(snap), Settings(snap)
+	plan.Authority = authority == nil && snap.Cluster != nil && snap.Cluster.UI != nil
 	answers := sync.OnceValue(func() bool { return hasDoor(snap) })
 	used := make(map[string]bool)
 	for _, name := range Names(snap) {
