@@ -71,6 +71,9 @@ func settingsRows(s *api.ClusterSettings) [][]string {
 		{"  Return", ret},
 		{"  Autolock", autolock},
 	}
+	if s.UIPort != 0 {
+		rows = append(rows, []string{"  Web page", fmt.Sprintf("on port %d of the managers", s.UIPort)})
+	}
 	return append(rows, httpRows(&s.HTTP)...)
 }
 
@@ -113,7 +116,8 @@ func days(d time.Duration) string {
 }
 
 func newClusterUpdateCommand(c *cli) *cobra.Command {
-	var autolock, detach bool
+	var autolock, page, detach bool
+	var pagePort uint16
 	var election, lease, life, gossipLife time.Duration
 	var ret api.Return
 	http := &httpFlags{}
@@ -133,6 +137,7 @@ renewed at once.`,
 				Autolock: given(cmd, "autolock", &autolock), ElectionTimeout: given(cmd, "election-timeout", &election),
 				Lease: given(cmd, "lease", &lease), CertificateLife: given(cmd, "certificate-life", &life),
 				GossipKeyLife: given(cmd, "gossip-key-life", &gossipLife), Return: given(cmd, "return", &ret),
+				UI: given(cmd, "ui", &page), UIPort: given(cmd, "ui-port", &pagePort),
 			}
 			var err error
 			if req.HTTP, err = http.change(cmd); err != nil {
@@ -143,6 +148,9 @@ renewed at once.`,
 				return err
 			}
 			printWarnings(cmd, res.Warnings)
+			if page {
+				fmt.Fprintln(cmd.OutOrStdout(), "The managers serve the web page. `orch ui --link` prints a link that signs a browser in.")
+			}
 			if res.UnlockKey != "" {
 				printUnlockKey(cmd.OutOrStdout(), res.UnlockKey)
 			}
@@ -159,6 +167,8 @@ renewed at once.`,
 	f.DurationVar(&life, "certificate-life", 0, "validity of nodes' and users' certificates, which are renewed after two thirds of it")
 	f.DurationVar(&gossipLife, "gossip-key-life", api.DefaultGossipKeyLife, "how often the gossip key is replaced")
 	f.StringVar((*string)(&ret), "return", string(api.ReturnTunnel), "return path of published ports: tunnel (through the node that the client connected to) or dsr (directly, if the network allows it: see orch doctor)")
+	f.BoolVar(&page, "ui", false, "have the managers serve the web page by HTTPS; --ui=false also ends all its sessions")
+	f.Uint16Var(&pagePort, "ui-port", api.DefaultUIPort, "`port` of the web page on the managers")
 	http.define(cmd)
 	detachFlag(cmd, &detach)
 	return cmd

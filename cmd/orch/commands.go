@@ -65,7 +65,7 @@ func newRootCommand() *cobra.Command {
 	add("access", "Access from other machines",
 		newUserCommand(c), newContextCommand(c))
 	add("diagnosis", "Troubleshooting",
-		newTopCommand(c), newWhyCommand(c), newInspectAnyCommand(c), newEventsCommand(c), newDoctorCommand(c), newNetCommand(c))
+		newUICommand(c), newTopCommand(c), newWhyCommand(c), newInspectAnyCommand(c), newEventsCommand(c), newDoctorCommand(c), newNetCommand(c))
 	c.completeArguments(root) // of these commands: those below are about this machine, not the cluster
 	add("other", "Other",
 		newDaemonCommand(), newLabCommand(), newVersionCommand())

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"path/filepath"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/orch-dev/orch/pkg/node/identity"
 	"github.com/orch-dev/orch/pkg/pki"
 	"github.com/orch-dev/orch/pkg/rpc"
+	"github.com/orch-dev/orch/pkg/ui"
 )
 
 // manager is what a manager runs besides the parts of every member. It starts and stops with the
@@ -117,6 +119,11 @@ func (m *member) openManager() error {
 func (g *manager) work() {
 	g.run("settings", g.followSettings)
 	g.run("disk", g.watchDisk)
+	page := &ui.Shared{
+		Node: g.self.Node, Hostname: g.Hostname, State: g.replica,
+		Client: rpc.NewLocalClient(filepath.Join(g.RunDir, SocketName)), Log: g.log.With("part", "page"),
+	}
+	g.run("web page", page.Run)
 	g.run("usage", g.control.RecordUsage)
 	id := g.id.Get()
 	if id.AwaitsVote {

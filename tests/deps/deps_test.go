@@ -95,9 +95,12 @@ var rules = map[string]rule{
 	"pkg/leader":  {ours: loop("consensus", "consensus/store")},
 	"pkg/metrics": {ours: loop("pkg/dataplane", "consensus"), outside: []string{"github.com/prometheus/client_golang"}},
 
+	// The web page, a client of the API like the command line.
+	"pkg/ui": {ours: []string{"pkg/api", "pkg/acme/certs", "pkg/overview", "pkg/pki", "pkg/plain", "pkg/rpc"}, outside: []string{"golang.org/x/net/netutil"}},
+
 	// The command line talks to a daemon, and knows nothing of what runs in one.
 	"cmd/orch": {
-		ours:    []string{"pkg/node", "pkg/api", "pkg/backup", "pkg/compose", "pkg/docker", "pkg/dockerview", "pkg/doctor", "pkg/door", "pkg/input", "pkg/lab", "pkg/overview", "pkg/pki", "pkg/plain", "pkg/rpc", "pkg/seal"},
+		ours:    []string{"pkg/node", "pkg/api", "pkg/backup", "pkg/compose", "pkg/docker", "pkg/dockerview", "pkg/doctor", "pkg/door", "pkg/input", "pkg/lab", "pkg/overview", "pkg/pki", "pkg/plain", "pkg/rpc", "pkg/seal", "pkg/ui"},
 		outside: []string{"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/docker/go-units", "github.com/google/renameio", "golang.org/x/term"},
 	},
 }

@@ -1,0 +1,234 @@
+// Shows the view at the browser's address and keeps it current. The server renders all views:
+// see live.go.
+
+const silence = 8000; // ms without a message after which the connection counts as lost
+const retry = 1000; // ms
+const maxLines = 2000; // of a log
+
+const [view, summary, live, lost, notice] = ['view', 'summary', 'live', 'lost', 'notice'].map(id => document.getElementById(id));
+let following = new AbortController();
+let refusal = ''; // why the last sign-in has failed
+let heard = null; // time of the last message
+
+// Calls
+
+function request(path, options) {
+  return fetch(path, {...options, headers: {Authorization: `Bearer ${localStorage.token ?? ''}`}});
+}
+
+async function post(path, fields) {
+  try {
+    return await (await request(path, {method: 'POST', body: new URLSearchParams(fields)})).json();
+  } catch {
+    return {error: 'orch did not answer: check whether the change was made'};
+  }
+}
+
+// messages yields the lines of a stream as objects.
+async function* messages(response) {
+  const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
+  for (let rest = ''; ;) {
+    const {value, done} = await reader.read();
+    if (done) return;
+    const lines = (rest + value).split('\n');
+    rest = lines.pop();
+    yield* lines.map(line => JSON.parse(line));
+  }
+}
+
+// follow shows the view at the address until it is called again. The first message goes to arrive.
+// A hidden or paused page takes only that one: browsers allow few connections to one server.
+async function follow(arrive = () => {}) {
+  following.abort();
+  const {signal} = following = new AbortController();
+  while (!signal.aborted) {
+    const attempt = new AbortController();
+    signal.onabort = () => attempt.abort();
+    let watchdog = setTimeout(signal.onabort, silence);
+    let why = 'orch does not answer';
+    try {
+      const response = await request(`/api/view${location.pathname}${location.search}`, {signal: attempt.signal});
+      if (response.status === 401) return showSignedOut();
+      document.getElementById('log')?.replaceChildren();
+      for await (const message of messages(response)) {
+        if (message.error) {
+          why = message.error;
+          break;
+        }
+        clearTimeout(watchdog);
+        watchdog = setTimeout(signal.onabort, silence);
+        show(message, arrive);
+        arrive = null;
+        if (document.hidden || !isLive()) return;
+      }
+    } catch {
+      // The connection has ended, and why says so.
+    } finally {
+      clearTimeout(watchdog);
+      attempt.abort();
+    }
+    if (signal.aborted) return;
+    const age = heard ? ` This is the state of ${heard.toLocaleTimeString()}.` : '';
+    setText(lost, `No connection: ${why}.${age} Trying again…`);
+    await new Promise(resolve => setTimeout(resolve, retry));
+  }
+}
+
+const isLive = () => live.getAttribute('aria-pressed') === 'true';
+
+// The document
+
+function show(message, arrive) {
+  heard = new Date();
+  setText(lost, '');
+  if (message.header) patch(summary, parse(message.header));
+  if (message.view) {
+    document.title = message.title;
+    patch(view, parse(message.view));
+  }
+  if (message.lines) appendLines(parse(message.lines));
+  arrive?.();
+}
+
+function showSignedOut() {
+  document.title = 'Sign in · orch';
+  summary.replaceChildren();
+  setText(lost, '');
+  view.replaceChildren(document.getElementById('signed-out').content.cloneNode(true));
+  view.querySelector('.refusal').textContent = refusal;
+}
+
+// setText leaves an equal text alone, so that screen readers do not repeat it.
+function setText(element, text) {
+  if (element.textContent !== text) element.textContent = text;
+}
+
+// parse returns the nodes of rendered HTML, with its times in the browser's zone.
+function parse(html) {
+  const template = document.createElement('template');
+  template.innerHTML = html;
+  const today = new Date().toDateString();
+  for (const time of template.content.querySelectorAll('time')) {
+    const at = new Date(time.dateTime);
+    time.textContent = (at.toDateString() === today ? clock : calendar).format(at);
+    time.title = exact.format(at);
+  }
+  return template.content;
+}
+
+const clock = new Intl.DateTimeFormat(undefined, {timeStyle: 'medium', hourCycle: 'h23'});
+const calendar = new Intl.DateTimeFormat(undefined, {month: 'short', day: 'numeric', hour: '2-digit', minute: '2-digit', hourCycle: 'h23'});
+const exact = new Intl.DateTimeFormat(undefined, {dateStyle: 'medium', timeStyle: 'long'});
+
+// patch makes the children of an element equal to those of another. It keeps the nodes that stay, and
+// with them the focus, the selection and what was typed. Nodes with an ID are matched by it.
+function patch(element, wanted) {
+  const key = node => node.nodeName + (node.getAttribute?.('id') ?? '');
+  const unused = new Map();
+  for (const node of element.childNodes) unused.get(key(node))?.push(node) ?? unused.set(key(node), [node]);
+  const nodes = [...wanted.childNodes].map(next => {
+    const node = unused.get(key(next))?.shift();
+    if (node) update(node, next);
+    return node ?? next;
+  });
+  for (const node of [...unused.values()].flat()) node.remove();
+  const focused = document.activeElement;
+  nodes.forEach((node, i) => node === element.childNodes[i] || element.insertBefore(node, element.childNodes[i] ?? null));
+  if (focused !== document.activeElement) focused.focus({preventScroll: true}); // its row has moved
+}
+
+function update(node, next) {
+  if (node.isEqualNode(next)) return;
+  if (node.nodeType !== Node.ELEMENT_NODE) {
+    node.nodeValue = next.nodeValue;
+    return;
+  }
+  for (const name of node.getAttributeNames()) next.hasAttribute(name) || node.removeAttribute(name);
+  for (const {name, value} of next.attributes) node.getAttribute(name) === value || node.setAttribute(name, value);
+  if (node.id !== 'log') patch(node, next);
+}
+
+// appendLines scrolls with the new lines, unless the visitor has scrolled up.
+function appendLines(lines) {
+  const log = document.getElementById('log');
+  const atEnd = log.scrollTop + log.clientHeight >= log.scrollHeight - 24;
+  log.append(lines);
+  while (log.childElementCount > maxLines) log.firstElementChild.remove();
+  if (atEnd) log.scrollTop = log.scrollHeight;
+}
+
+let noticeTimer;
+function tell({done, error}) {
+  notice.textContent = error ?? done ?? '';
+  notice.className = error ? 'bad' : '';
+  clearTimeout(noticeTimer);
+  noticeTimer = setTimeout(() => notice.replaceChildren(), error ? 15000 : 5000);
+}
+
+// Navigation
+
+let shownPath = location.pathname;
+
+// open shows the view at the address. A link to the page may have a code for signing in.
+async function open() {
+  const code = new URLSearchParams(location.hash.slice(1)).get('code');
+  if (code) {
+    history.replaceState(null, '', location.pathname + location.search);
+    const {token, error} = await post('/api/sign-in', {code});
+    if (token) localStorage.token = token;
+    refusal = error ?? '';
+  }
+  const section = '/' + location.pathname.split('/')[1].replace('tasks', 'services');
+  for (const a of document.querySelectorAll('nav a')) a.ariaCurrent = a.pathname === section ? 'page' : null;
+  setLive(true, () => {
+    view.querySelectorAll('form').forEach(form => form.reset()); // the address has the values now
+    if (shownPath === location.pathname) return;
+    shownPath = location.pathname;
+    scrollTo(0, 0);
+    view.focus({preventScroll: true});
+  });
+}
+
+function go(address) {
+  history.pushState(null, '', address);
+  open();
+}
+
+function setLive(on, arrive) {
+  live.setAttribute('aria-pressed', on);
+  if (on) follow(arrive);
+  else following.abort();
+}
+
+document.addEventListener('click', async event => {
+  const a = event.target.closest('a');
+  if (a?.matches('.skip')) {
+    event.preventDefault();
+    view.focus();
+  } else if (a?.origin === location.origin && !(event.ctrlKey || event.metaKey || event.shiftKey || event.altKey)) {
+    event.preventDefault();
+    go(a.href);
+  } else if (event.target === live) {
+    setLive(!isLive());
+  } else if (event.target.id === 'sign-out') {
+    tell(await post('/api/sign-out'));
+    localStorage.removeItem('token');
+    open();
+  }
+});
+
+document.addEventListener('submit', async event => {
+  event.preventDefault();
+  const form = event.target;
+  const fields = [...new FormData(form)].filter(([, value]) => value !== '');
+  if (form.method === 'get') return go(fields.length ? `?${new URLSearchParams(fields)}` : location.pathname);
+  const question = Number(form.elements.replicas?.value) > 0 ? '' : form.dataset.confirm;
+  if (question && !confirm(question)) return;
+  tell(await post(form.action, fields));
+  form.reset();
+});
+
+document.addEventListener('visibilitychange', () => document.hidden || !isLive() || follow());
+addEventListener('storage', () => isLive() && follow()); // another tab has signed in or out
+addEventListener('popstate', open);
+open();

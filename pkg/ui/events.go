@@ -1,0 +1,36 @@
+package ui
+
+import (
+	"slices"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
+)
+
+// latestEvents returns at most limit matching events, newest first.
+func (v *visit) latestEvents(limit int, matches func(*api.ClusterEvent) bool) (events []api.ClusterEvent) {
+	for _, e := range slices.Backward(v.Events) {
+		if len(events) == limit {
+			break
+		}
+		if matches(&e) {
+			events = append(events, e)
+		}
+	}
+	return events
+}
+
+// eventsView lists and searches the events that the manager keeps.
+func eventsView(v *visit) (string, any, error) {
+	kind := v.Get("kind")
+	events := v.latestEvents(keptEvents, func(e *api.ClusterEvent) bool {
+		return (kind == "" || kind == string(e.Kind) || kind == "failure" && overview.Failed(*e)) && contains(v.Get("q"), e.Name, e.Node, e.What, e.Why)
+	})
+	return "Events", struct {
+		table[api.ClusterEvent]
+		Kinds []string
+	}{
+		newTable(v.address, events, "", maxRows, func(api.ClusterEvent) *api.Usage { return nil }),
+		[]string{"failure", "service", "task", "node", "network", "secret", "config"},
+	}, nil
+}

@@ -1,0 +1,183 @@
+package ui
+
+import (
+	"cmp"
+	"context"
+	"hash/crc32"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/plain"
+	"github.com/orch-dev/orch/pkg/rpc"
+)
+
+const (
+	// tailLines is how many past lines of each task the view begins with. A search looks at searchLines.
+	tailLines   = 200
+	searchLines = 10000
+	// maxLine limits a line, in bytes.
+	maxLine = 8 << 10
+	// Lines are sent at intervals of linesRest, and only the last maxLines of each interval: the browser
+	// keeps no more.
+	linesRest = 200 * time.Millisecond
+	maxLines  = 2000
+	// logColours is the number of colours for tasks in page.css.
+	logColours = 6
+)
+
+// logFilter selects the output of a stack, or of a service or task.
+type logFilter struct{ stack, name, search string }
+
+// logsView shows a form. The output that it selects follows in the same stream.
+func logsView(v *visit) (string, any, error) {
+	of := v.Get("of")
+	if of == "" {
+		return "Logs", "", nil
+	}
+	v.log = &logFilter{name: of, search: v.Get("q")}
+	subject := of
+	if stack, ok := strings.CutPrefix(of, "stack:"); ok {
+		v.log.stack, subject = stack, "stack "+stack
+	} else if find(v.Services, func(s *api.ServiceEntry) bool { return s.Spec.Name == of }) == nil {
+		if why, err := ask[api.Why](v, api.ProcWhy, &api.WhyRequest{Name: of}); err == nil { // else the output says what is wrong
+			subject = why.Name
+		}
+	}
+	return "Logs of " + subject, subject, nil
+}
+
+// logLine is a line of a task's output.
+type logLine struct {
+	At     time.Time
+	Task   string
+	Colour uint32
+	Parts  []textPart
+}
+
+type textPart struct {
+	Text  string
+	Found bool
+}
+
+// follow sends the matching lines until the output ends, and then says why it has ended.
+func (f *logFilter) follow(ctx context.Context, client *rpc.Client, out *stream) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	lines, ended := make(chan logLine), make(chan error, 1)
+	go func() {
+		ended <- f.read(ctx, client, func(line logLine) {
+			select {
+			case lines <- line:
+			case <-ctx.Done():
+			}
+		})
+	}()
+	send := func(template string, data any) error {
+		html, err := execute(template, data)
+		if err != nil {
+			return err
+		}
+		return out.send(message{Lines: html})
+	}
+	var batch []logLine
+	var due <-chan time.Time
+	for {
+		select {
+		case line := <-lines:
+			if batch = append(batch[max(0, len(batch)+1-maxLines):], line); due == nil {
+				due = time.After(linesRest)
+			}
+		case <-due:
+			if err := send("lines", batch); err != nil {
+				return err
+			}
+			batch, due = nil, nil
+		case err := <-ended:
+			if code := api.CodeOf(err); err != nil && code != api.CodeNotFound && code != api.CodeInvalid {
+				return err
+			}
+			return cmp.Or(send("lines", batch), send("last line", err))
+		}
+	}
+}
+
+// read calls each for the matching lines of the output.
+func (f *logFilter) read(ctx context.Context, client *rpc.Client, each func(logLine)) error {
+	options := api.LogOptions{Follow: true, Tail: tailLines}
+	if f.search != "" {
+		options.Tail = searchLines
+	}
+	split := &lineSplitter{search: searchFor(f.search), each: each, begun: make(map[lineSource]*api.LogChunk)}
+	defer split.flush()
+	if f.stack != "" {
+		return rpc.Stream(ctx, client, api.ProcStackLogs, &api.StackLogsRequest{Stack: f.stack, Options: options}, split.add)
+	}
+	return rpc.Stream(ctx, client, api.ProcServiceLogs, &api.ServiceLogsRequest{Service: f.name, Options: options}, split.add)
+}
+
+// lineSplitter turns chunks of output into lines.
+type lineSplitter struct {
+	search func(string) []textPart
+	each   func(logLine)
+	begun  map[lineSource]*api.LogChunk // lines without their end
+}
+
+type lineSource struct {
+	task   api.TaskID
+	stderr bool
+}
+
+func (s *lineSplitter) add(chunk *api.LogChunk) error {
+	from := lineSource{chunk.TaskID, chunk.Stderr}
+	for part := range strings.Lines(string(chunk.Data)) {
+		line := s.begun[from]
+		if line == nil {
+			line = &api.LogChunk{Task: chunk.Task, At: chunk.At}
+			s.begun[from] = line
+		}
+		line.Data = append(line.Data, part[:min(len(part), maxLine+1-len(line.Data))]...)
+		if strings.HasSuffix(part, "\n") {
+			s.emit(line)
+			delete(s.begun, from)
+		}
+	}
+	return nil
+}
+
+func (s *lineSplitter) flush() {
+	for _, line := range s.begun {
+		s.emit(line)
+	}
+}
+
+func (s *lineSplitter) emit(line *api.LogChunk) {
+	text := strings.TrimRight(string(line.Data), "\r\n")
+	if len(text) > maxLine {
+		text = strings.ToValidUTF8(text[:maxLine], "") + "…"
+	}
+	if parts := s.search(plain.Visible(plain.Colour.ReplaceAllString(text, ""))); parts != nil {
+		s.each(logLine{line.At, line.Task, crc32.ChecksumIEEE([]byte(line.Task)) % logColours, parts})
+	}
+}
+
+// searchFor returns a function that splits a text at the occurrences of search, in any case. It returns
+// nil for a text without one.
+func searchFor(search string) func(text string) []textPart {
+	if search = strings.TrimSpace(strings.ToValidUTF8(search, "")); search == "" {
+		return func(text string) []textPart { return []textPart{{Text: text}} }
+	}
+	pattern := regexp.MustCompile("(?i)" + regexp.QuoteMeta(search))
+	return func(text string) (parts []textPart) {
+		from := 0
+		for _, at := range pattern.FindAllStringIndex(text, -1) {
+			parts = append(parts, textPart{text[from:at[0]], false}, textPart{text[at[0]:at[1]], true})
+			from = at[1]
+		}
+		if parts == nil {
+			return nil
+		}
+		return append(parts, textPart{Text: text[from:]})
+	}
+}

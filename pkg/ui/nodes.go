@@ -1,0 +1,86 @@
+package ui
+
+import (
+	"slices"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
+)
+
+// nodeRow is a node with its state and load.
+type nodeRow struct {
+	*api.NodeEntry
+	Summary string // of its state
+	Health  health
+	Note    string
+	Load    *api.NodeUsage // nil: unknown
+	Trend   *chart         // nil: none
+	// CPU, Memory and Disk are the used shares, 0 to 1.
+	CPU, Memory, Disk float64
+}
+
+func (v *visit) nodeRow(n *api.NodeEntry) *nodeRow {
+	row := &nodeRow{NodeEntry: n, Summary: string(n.State), Health: good}
+	switch p := v.problem(api.KindNode, n.Hostname); {
+	case p != nil:
+		row.Health, row.Summary, row.Note = bad, p.State, p.Why
+	case n.Availability == api.AvailabilityDrain:
+		row.Health, row.Summary = busy, "drained"
+	case n.Availability == api.AvailabilityPause:
+		row.Health, row.Summary = busy, "paused"
+	}
+	if u := find(v.Usage.Nodes, func(u *api.NodeUsage) bool { return u.ID == n.ID }); u != nil && u.Error == "" && n.State == api.NodeReady {
+		row.Load, row.CPU, row.Memory = u, u.CPU/float64(max(1, u.CPUs)), float64(u.Memory)/float64(max(1, u.MemoryTotal))
+		_, row.Disk = overview.FullestDisk(u.Disks)
+	}
+	return row
+}
+
+func (v *visit) nodeTable(nodes []api.NodeEntry, order string, limit int) table[*nodeRow] {
+	rows := make([]*nodeRow, len(nodes))
+	for i := range nodes {
+		rows[i] = v.nodeRow(&nodes[i])
+	}
+	t := newTable(v.address, rows, order, limit, func(r *nodeRow) *api.Usage {
+		if r.Load == nil {
+			return nil
+		}
+		shares := r.Load.Usage // machines differ in size: the fullest one comes first
+		shares.CPU, shares.Memory = r.CPU, int64(1e6*r.Memory)
+		return &shares
+	})
+	trend := v.sparklines(api.KindNode)
+	for _, row := range t.Rows {
+		row.Trend = trend(row.Hostname)
+	}
+	return t
+}
+
+// nodesView lists the nodes.
+func nodesView(v *visit) (string, any, error) {
+	nodes := slices.DeleteFunc(slices.Clone(v.Nodes), func(n api.NodeEntry) bool {
+		return !contains(v.Get("q"), n.Hostname, n.Addr.String(), string(n.Role), string(n.State))
+	})
+	return "Nodes", v.nodeTable(nodes, "name", maxRows), nil
+}
+
+// nodeView shows one node.
+func nodeView(v *visit) (string, any, error) {
+	n := find(v.Nodes, func(n *api.NodeEntry) bool { return n.Hostname == v.name || string(n.ID) == v.name })
+	if n == nil {
+		return "", nil, api.Errorf(api.CodeNotFound, "no node is called %q", v.name)
+	}
+	cpu := cpuFigure // as a share of the machine, as in the tables
+	cpu.value = func(p *api.Point) float64 { return p.CPU / float64(max(1, n.Info.CPUs)) }
+	tasks, err := v.taskTables(&api.TasksRequest{Node: string(n.ID)})
+	return n.Hostname, struct {
+		*nodeRow
+		taskTables
+		Past   charts
+		Events []api.ClusterEvent
+	}{
+		nodeRow: v.nodeRow(n), taskTables: tasks,
+		Past:   v.charts(api.KindNode, n.Hostname, cpu, memoryFigure, diskFigure, tasksFigure, openFigure, newFigure),
+		Events: v.latestEvents(ownEvents, func(e *api.ClusterEvent) bool { return e.Node == n.Hostname || e.ID == string(n.ID) }),
+	}, err
+}

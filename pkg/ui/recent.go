@@ -1,0 +1,96 @@
+package ui
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/rpc"
+)
+
+const (
+	// askTime limits a call in the background.
+	askTime = 20 * time.Second
+	// forgetAfter is the age from which an answer is not shown any more.
+	forgetAfter = 30 * time.Second
+)
+
+// recent keeps the answers of calls that ask all nodes or are large. A node that has just died
+// delays such a call for seconds, and no view may wait for that. All visitors share the answers:
+// viewers may see them.
+type recent struct {
+	mu      sync.Mutex
+	answers map[string]*recentAnswer // by procedure and request
+}
+
+type recentAnswer struct {
+	first  chan struct{} // closed after the first call
+	asking bool
+	at     time.Time // of the last answer
+	value  any
+	err    error
+}
+
+// errPending stands for an answer that has not arrived yet.
+var errPending = errors.New("the nodes have not answered yet")
+
+// lately returns the last answer to a request, and asks again in the background if that is older
+// than fresh. It waits for a first answer only until the visit's deadline. The result is never nil,
+// and must not be changed.
+func lately[Res, Req any](v *visit, procedure string, req *Req, fresh time.Duration) (*Res, error) {
+	encoded, err := json.Marshal(req)
+	if err != nil {
+		return new(Res), err
+	}
+	a := v.recent.refresh(procedure+string(encoded), fresh, func() (any, error) {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(v.ctx), askTime)
+		defer cancel()
+		return rpc.Call[Req, Res](ctx, v.client, procedure, req)
+	})
+	select {
+	case <-a.first:
+	case <-time.After(time.Until(v.deadline)):
+	}
+	v.recent.mu.Lock()
+	defer v.recent.mu.Unlock()
+	switch {
+	case a.at.IsZero():
+		v.incomplete = true
+		return new(Res), errPending
+	case a.err != nil:
+		return new(Res), a.err
+	}
+	return a.value.(*Res), nil
+}
+
+// refresh returns the entry of a key, and starts ask if that is due.
+func (r *recent) refresh(key string, fresh time.Duration, ask func() (any, error)) *recentAnswer {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.DeleteFunc(r.answers, func(_ string, a *recentAnswer) bool { return !a.asking && time.Since(a.at) > forgetAfter })
+	if r.answers == nil {
+		r.answers = make(map[string]*recentAnswer)
+	}
+	a := r.answers[key]
+	if a == nil {
+		a = &recentAnswer{first: make(chan struct{})}
+		r.answers[key] = a
+	}
+	if a.asking || time.Since(a.at) < fresh {
+		return a
+	}
+	a.asking = true
+	go func() {
+		value, err := ask()
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if a.at.IsZero() {
+			close(a.first)
+		}
+		a.asking, a.at, a.value, a.err = false, time.Now(), value, err
+	}()
+	return a
+}

@@ -1,0 +1,182 @@
+// Package ui serves the cluster's web page.
+//
+// The browser gets one small program (browser/), which asks for the view at its address. The server
+// renders that view (views/), and sends it again whenever it changes (live.go). All data come from
+// the same procedures that the command line calls.
+//
+// Browsers show a token in a header, never in a cookie: they send cookies to all ports of a host,
+// and there tasks of any image listen.
+//
+//	server.go       addresses, headers and sessions
+//	loopback.go     sessions of `orch ui`
+//	shared.go       the page on managers, with `orch cluster update --ui`
+//	visit.go        what a view knows of the cluster; recent.go keeps slow answers
+//	actions.go      what admins can change
+package ui
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/rpc"
+)
+
+// Visitor is who has signed in.
+type Visitor struct {
+	Name string // of a user; empty: unknown
+	Role api.UserRole
+}
+
+// Sessions decides who may see the page.
+type Sessions interface {
+	// SignIn exchanges a code for the token of a session.
+	SignIn(ctx context.Context, code string) (token string, err error)
+	SignOut(ctx context.Context, token string) error
+	// Visitor returns the owner of a session that has not ended.
+	Visitor(token string) (Visitor, bool)
+}
+
+// Server is the page of one cluster.
+type Server struct {
+	Client   *rpc.Client // of a manager
+	Sessions Sessions
+	Name     string // of the cluster or the manager, for the page's header
+	Log      *slog.Logger
+
+	recent recent
+}
+
+const (
+	// maxRequest limits the header and the body of a request, in bytes.
+	maxRequest = 16 << 10
+	// ioTime limits how long a browser may take for a request, and for each message of an answer.
+	ioTime = 30 * time.Second
+)
+
+// Serve answers browsers until ctx ends.
+func (s *Server) Serve(ctx context.Context, l net.Listener) error {
+	server := &http.Server{
+		Handler: s.handler(), BaseContext: func(net.Listener) context.Context { return ctx },
+		ReadTimeout: ioTime, WriteTimeout: ioTime, MaxHeaderBytes: maxRequest,
+		ErrorLog: slog.NewLogLogger(s.Log.Handler(), slog.LevelDebug), // mostly browsers that distrust the certificate
+	}
+	defer context.AfterFunc(ctx, func() { _ = server.Close() })()
+	if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+		return err
+	}
+	return nil
+}
+
+func (s *Server) handler() http.Handler {
+	mux := http.NewServeMux()
+	for path, v := range map[string]view{
+		"/{$}":             {"overview", overviewView},
+		"/services":        {"services", servicesView},
+		"/services/{name}": {"service", serviceView},
+		"/tasks/{name}":    {"task", taskView},
+		"/nodes":           {"nodes", nodesView},
+		"/nodes/{name}":    {"node", nodeView},
+		"/network":         {"network", networkView},
+		"/events":          {"events", eventsView},
+		"/logs":            {"logs", logsView},
+		"/":                {"", unknownView},
+	} {
+		mux.Handle("GET /api/view"+path, s.signedIn(func(w http.ResponseWriter, r *http.Request, who Visitor) { s.follow(w, r, who, v) }))
+	}
+	mux.Handle("POST /api/services/{name}/{action}", s.signedIn(s.act))
+	mux.HandleFunc("POST /api/sign-in", func(w http.ResponseWriter, r *http.Request) {
+		token, err := s.Sessions.SignIn(r.Context(), r.PostFormValue("code"))
+		answer(w, message{Token: token}, err)
+	})
+	mux.HandleFunc("POST /api/sign-out", func(w http.ResponseWriter, r *http.Request) {
+		answer(w, message{}, s.Sessions.SignOut(r.Context(), tokenOf(r)))
+	})
+	mux.HandleFunc("GET /", serveShell)
+	return http.MaxBytesHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Cache-Control", "no-store")
+		w.Header().Set("X-Content-Type-Options", "nosniff")
+		w.Header().Set("Referrer-Policy", "no-referrer")
+		mux.ServeHTTP(w, r)
+	}), maxRequest)
+}
+
+func tokenOf(r *http.Request) string {
+	return strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")
+}
+
+// sessionCheck is the interval at which a request in progress checks that its session still exists.
+const sessionCheck = time.Second
+
+// signedIn refuses requests without a session, and ends a request with its session.
+func (s *Server) signedIn(next func(http.ResponseWriter, *http.Request, Visitor)) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		token := tokenOf(r)
+		who, ok := s.Sessions.Visitor(token)
+		if !ok {
+			w.Header().Set("WWW-Authenticate", "Bearer")
+			writeMessage(w, http.StatusUnauthorized, message{Error: "you are not signed in"})
+			return
+		}
+		ctx, cancel := context.WithCancel(r.Context())
+		defer cancel()
+		go func() {
+			defer cancel()
+			for valid := true; valid && pause(ctx, sessionCheck); {
+				_, valid = s.Sessions.Visitor(token)
+			}
+		}()
+		next(w, r.WithContext(ctx), who)
+	})
+}
+
+// pause waits, and reports false if ctx has ended.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+// message is an answer to the browser's program, or a line of a stream. An empty one shows that the
+// stream is alive.
+type message struct {
+	Title  string `json:"title,omitempty"`
+	Header string `json:"header,omitempty"` // HTML
+	View   string `json:"view,omitempty"`   // HTML
+	Lines  string `json:"lines,omitempty"`  // HTML, to append to a log
+	Token  string `json:"token,omitempty"`
+	Done   string `json:"done,omitempty"` // the result of an action
+	Error  string `json:"error,omitempty"`
+}
+
+var statuses = map[api.Code]int{
+	api.CodeInvalid: http.StatusBadRequest, api.CodeNotFound: http.StatusNotFound,
+	api.CodeConflict: http.StatusConflict, api.CodeDenied: http.StatusForbidden,
+}
+
+// answer writes a message, or the error if there is one.
+func answer(w http.ResponseWriter, m message, err error) {
+	status := http.StatusOK
+	if err != nil {
+		m, status = message{Error: err.Error()}, http.StatusServiceUnavailable
+		if known, ok := statuses[api.CodeOf(err)]; ok {
+			status = known
+		}
+	}
+	writeMessage(w, status, m)
+}
+
+func writeMessage(w http.ResponseWriter, status int, m message) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.NewEncoder(w).Encode(m) // the browser has left
+}

@@ -1,0 +1,112 @@
+package ui
+
+import (
+	"context"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/rpc"
+)
+
+// tests/chromium and tests/e2e test the views in a browser.
+
+func TestAccess(t *testing.T) {
+	session := NewLoopback(Visitor{Role: api.UserViewer})
+	handler := (&Server{Sessions: session, Log: slog.New(slog.DiscardHandler)}).handler() // no request may reach a manager
+	for _, c := range []struct {
+		method, path, token, body string
+		want                      int
+	}{
+		{"GET", "/services/web", "", "", http.StatusOK},
+		{"GET", "/api/view/", "", "", http.StatusUnauthorized},
+		{"GET", "/api/view/logs?of=web", "wrong", "", http.StatusUnauthorized},
+		{"GET", "/api/view/", session.OpenCode, "", http.StatusUnauthorized},
+		{"POST", "/api/services/web/restart", "", "", http.StatusUnauthorized},
+		{"POST", "/api/services/web/restart", session.Code, "", http.StatusForbidden},
+		{"GET", "/api/services/web/restart", session.Code, "", http.StatusOK}, // only the shell
+		{"POST", "/api/sign-in", "", "code=", http.StatusForbidden},
+		{"POST", "/api/sign-in", "", "code=" + session.OpenCode, http.StatusOK},
+		{"POST", "/api/sign-in", "", "code=" + session.OpenCode, http.StatusForbidden},
+		{"POST", "/api/sign-in", "", "code=" + session.Code, http.StatusOK},
+	} {
+		r, w := httptest.NewRequest(c.method, c.path, strings.NewReader(c.body)), httptest.NewRecorder()
+		r.Header.Set("Authorization", "Bearer "+c.token)
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		if handler.ServeHTTP(w, r); w.Code != c.want {
+			t.Errorf("%s %s %s: status %d, want %d", c.method, c.path, c.body, w.Code, c.want)
+		}
+	}
+}
+
+// A view does not wait for slow nodes. It gets their answer later, and shares it with other views.
+func TestSlowAnswer(t *testing.T) {
+	mux, release, calls := rpc.NewMux(), make(chan struct{}), 0
+	rpc.Handle(mux, api.ProcUsage, func(context.Context, *api.UsageRequest) (*api.ClusterUsage, error) {
+		calls++
+		<-release
+		return &api.ClusterUsage{Nodes: []api.NodeUsage{{Name: "n1"}}}, nil
+	})
+	v := &visit{ctx: rpc.WithCaller(t.Context(), rpc.Caller{Local: true}), client: rpc.NewHandlerClient(mux), recent: &recent{}}
+	if _, err := lately[api.ClusterUsage](v, api.ProcUsage, &api.UsageRequest{}, time.Hour); err != errPending || !v.incomplete {
+		t.Errorf("before the answer: %v", err)
+	}
+	close(release)
+	v.deadline = time.Now().Add(time.Minute)
+	for range 2 {
+		if usage, err := lately[api.ClusterUsage](v, api.ProcUsage, &api.UsageRequest{}, time.Hour); err != nil || len(usage.Nodes) != 1 || calls != 1 {
+			t.Errorf("after %d calls: %+v, %v", calls, usage, err)
+		}
+	}
+}
+
+func TestLines(t *testing.T) {
+	var got []string
+	split := &lineSplitter{search: searchFor(" É. "), begun: make(map[lineSource]*api.LogChunk), each: func(line logLine) {
+		text := line.Task + ":"
+		for _, part := range line.Parts {
+			text += "|" + part.Text
+		}
+		got = append(got, text)
+	}}
+	long := "é." + strings.Repeat("x", maxLine)
+	for _, chunk := range [][2]string{
+		{"a", "éx\ncaf\xc3"}, {"b", "\x1b[31mÉ.\x1b[0m\x1b[2J\r\n"}, {"a", "\xa9. é.\n"}, {"b", long}, {"b", long + "\né. no end"},
+	} {
+		split.add(&api.LogChunk{Task: chunk[0], TaskID: api.TaskID(chunk[0]), Data: []byte(chunk[1])})
+	}
+	split.flush()
+	want := []string{`b:||É.|\u001b[2J`, "a:|caf|é.| |é.|", "b:||é.|" + long[3:maxLine] + "…", "b:||é.| no end"}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+// A chart has a gap where nothing was measured, and no present value after its last one.
+func TestChart(t *testing.T) {
+	from := time.Date(2030, 1, 2, 3, 0, 0, 0, time.UTC)
+	point := func(minute int, cpu float64) api.Point {
+		return api.Point{At: from.Add(time.Duration(minute) * time.Minute), Usage: api.Usage{CPU: cpu}}
+	}
+	points := []api.Point{point(0, 0), point(1, 2), point(5, 1)}
+	want := chart{
+		Title: "CPU", Mean: "100%", Peak: "200%", PeakAt: points[1].At,
+		Line: "M0 98.0 100 6.0 h0M500 52.0 h0", Area: "M0 100 0 98.0 100 6.0 V100ZM500 100 500 52.0 V100Z",
+	}
+	axis := timeAxis{from, 10 * time.Minute, time.Minute}
+	if diff := cmp.Diff(want, cpuFigure.draw(points, axis)); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+	if last := cpuFigure.draw(append(points, point(9, 0.5)), axis).Last; last != "50%" {
+		t.Errorf("present value %q", last)
+	}
+	if diff := cmp.Diff(chart{Title: "Handshake"}, handshakeFigure.draw(points, axis)); diff != "" {
+		t.Errorf("without handshakes (-want +got):\n%s", diff)
+	}
+}

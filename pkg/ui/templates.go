@@ -1,0 +1,74 @@
+package ui
+
+import (
+	"embed"
+	"fmt"
+	"html/template"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/plain"
+)
+
+//go:embed views
+var viewFiles embed.FS
+
+// templates are parsed at their first use: most runs of orch show no page.
+var templates = sync.OnceValue(func() *template.Template {
+	return template.Must(template.New("").Funcs(template.FuncMap{
+		"bytes": overview.Bytes, "counted": overview.Counted, "failed": overview.Failed, "ports": overview.Ports,
+		"cpu": cpuText, "percent": percent, "rate": rate, "millis": millis,
+		"link": link, "stamp": func(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) },
+	}).ParseFS(viewFiles, "views/*.html"))
+})
+
+// execute renders a template. html/template keeps texts of users and containers from becoming
+// markup, and plain.Visible keeps them from reordering the text around them.
+func execute(name string, data any) (string, error) {
+	var out strings.Builder
+	if err := templates().ExecuteTemplate(&out, name, data); err != nil {
+		return "", fmt.Errorf("render the view %s: %w", name, err)
+	}
+	return plain.Visible(out.String()), nil
+}
+
+// link returns the address of an object's view; "" if its kind has none.
+func link(kind api.Kind, name any) string {
+	if kind != api.KindNode && kind != api.KindService && kind != api.KindTask {
+		return ""
+	}
+	return "/" + string(kind) + "s/" + url.PathEscape(fmt.Sprint(name))
+}
+
+// cpuText formats cores as `docker stats` does: 100% is one core.
+func cpuText(cores float64) string {
+	if cores < 0.0995 {
+		return fmt.Sprintf("%.1f%%", 100*cores)
+	}
+	return percent(cores)
+}
+
+func percent(share float64) string { return fmt.Sprintf("%.0f%%", 100*share) }
+
+func rate(perSecond float64) string {
+	if perSecond > 0 && perSecond < 9.95 {
+		return fmt.Sprintf("%.1f", perSecond)
+	}
+	return fmt.Sprintf("%.0f", perSecond)
+}
+
+// millis formats a short duration; "–" if nothing was measured.
+func millis(d time.Duration) string {
+	if d == 0 {
+		return "–"
+	}
+	ms := float64(d) / float64(time.Millisecond)
+	if ms < 1 {
+		return fmt.Sprintf("%.2f ms", ms)
+	}
+	return rate(ms) + " ms"
+}

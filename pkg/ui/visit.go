@@ -1,0 +1,146 @@
+package ui
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/rpc"
+)
+
+// view is a page of the cluster.
+type view struct {
+	template string // in views/
+	load     func(*visit) (title string, data any, err error)
+}
+
+const (
+	// firstAnswers is how long a rendering waits for answers that are not kept yet: see recent.
+	firstAnswers = 150 * time.Millisecond
+	// usageAge and slowAge are the ages from which the load, and other kept answers, are asked again.
+	usageAge = 3 * time.Second
+	slowAge  = 10 * time.Second
+)
+
+// visit is one rendering of a view. Templates use its exported fields.
+type visit struct {
+	address
+	overview.Cluster
+	Problems []overview.Problem
+	Who      Visitor
+	Place    string // Server.Name
+	Data     any    // from view.load
+
+	ctx      context.Context
+	client   *rpc.Client
+	recent   *recent
+	deadline time.Time
+	name     string // of the object in the address
+
+	incomplete bool       // an answer is missing, and may arrive soon
+	log        *logFilter // the output that follows the view; nil: none
+}
+
+func (s *Server) newVisit(ctx context.Context, r *http.Request, who Visitor, events []api.ClusterEvent) *visit {
+	return &visit{
+		address: address{strings.TrimPrefix(r.URL.EscapedPath(), "/api/view"), r.URL.Query()},
+		Cluster: overview.Cluster{Events: events}, Who: who, Place: s.Name,
+		ctx: ctx, client: s.Client, recent: &s.recent, deadline: time.Now().Add(firstAnswers), name: r.PathValue("name"),
+	}
+}
+
+// render returns the header and a view. A wrong address is a view too: its object may exist later.
+func (v *visit) render(of view) (message, error) {
+	if err := v.loadCluster(); err != nil {
+		return message{}, err
+	}
+	title, data, err := of.load(v)
+	if code := api.CodeOf(err); code == api.CodeNotFound || code == api.CodeInvalid {
+		title, data, of.template = "Not found", err.Error(), "unknown"
+	} else if err != nil {
+		return message{}, err
+	}
+	v.Data = data
+	m := message{Title: title + " · " + v.Place}
+	if m.Header, err = execute("header", v); err == nil {
+		m.View, err = execute(of.template, v)
+	}
+	return m, err
+}
+
+// loadCluster gets what all views need. Managers of older versions know neither routes nor load.
+func (v *visit) loadCluster() error {
+	nodes, err := ask[api.NodeList](v, api.ProcNodes, &api.NodesRequest{})
+	if err != nil {
+		return err
+	}
+	services, err := ask[api.ServiceList](v, api.ProcServices, &api.ServicesRequest{})
+	if err != nil {
+		return err
+	}
+	v.Nodes, v.Services = nodes.Nodes, services.Services
+	if routes, err := ask[api.RouteList](v, api.ProcRoutes, &api.Empty{}); err == nil {
+		v.Routes = routes.Routes
+	}
+	v.Usage, _ = lately[api.ClusterUsage](v, api.ProcUsage, &api.UsageRequest{}, usageAge)
+	v.Problems = overview.Problems(&v.Cluster, time.Now())
+	return nil
+}
+
+// ask calls a procedure that the manager answers by itself.
+func ask[Res, Req any](v *visit, procedure string, req *Req) (*Res, error) {
+	return rpc.Call[Req, Res](v.ctx, v.client, procedure, req)
+}
+
+// problem returns the problem of an object, or nil.
+func (v *visit) problem(kind api.Kind, name string) *overview.Problem {
+	return find(v.Problems, func(p *overview.Problem) bool { return p.Kind == kind && p.Name == name })
+}
+
+// Admin reports whether the visitor may change services.
+func (v *visit) Admin() bool { return v.Who.Role == api.UserAdmin }
+
+func unknownView(v *visit) (string, any, error) {
+	return "", nil, api.Errorf(api.CodeNotFound, "no page has the address %s", v.path)
+}
+
+// find returns the first matching element, or nil.
+func find[T any](list []T, matches func(*T) bool) *T {
+	for i := range list {
+		if matches(&list[i]) {
+			return &list[i]
+		}
+	}
+	return nil
+}
+
+// contains reports whether one of the texts contains what a visitor searches for, in any case.
+func contains(search string, texts ...string) bool {
+	search = strings.ToLower(strings.TrimSpace(search))
+	return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(strings.ToLower(text), search) })
+}
+
+// address is the address of a view. It has all choices of the visitor, so that others see the same.
+type address struct {
+	path  string
+	query url.Values
+}
+
+// Get returns a parameter.
+func (a address) Get(key string) string { return a.query.Get(key) }
+
+// With returns the address with another value of a parameter.
+func (a address) With(key, value string) string {
+	query := url.Values{key: {value}}
+	for k := range a.query {
+		if k != key && a.Get(k) != "" {
+			query.Set(k, a.Get(k))
+		}
+	}
+	return a.path + "?" + query.Encode()
+}
