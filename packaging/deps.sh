@@ -51,6 +51,8 @@ package_of() {
 	systemd-nspawn) names="systemd-container systemd-container systemd" ;;
 	iperf3)         names="iperf3 iperf3 iperf3" ;;
 	prometheus)     names="prometheus prometheus prometheus" ;;
+	chromium)       names="chromium chromium chromium" ;;
+	npm)            names="npm npm npm" ;;
 	*)              die "no package is known for $1" ;;
 	esac
 	# shellcheck disable=SC2086
@@ -109,6 +111,19 @@ need_without_service() {
 		fi
 	done
 	need "$@"
+}
+
+# axe checks the web page's accessibility. No distribution has a package of it.
+need_axe() {
+	version=4.14.1
+	dir=/var/cache/orch-tests/axe-core
+	[ "$(cat "$dir/version" 2>/dev/null)" != $version ] || return 0
+	need npm
+	say "installing axe-core $version in $dir"
+	mkdir -p "$dir"
+	(cd "$dir" && npm pack --silent axe-core@$version >&2 </dev/null 9>&-) || die "could not get axe-core from the npm registry"
+	tar -xzf "$dir/axe-core-$version.tgz" -C "$dir" --strip-components 1 package/axe.min.js
+	echo $version >"$dir/version"
 }
 
 install_apt() {
@@ -196,7 +211,8 @@ main() {
 	need dockerd docker iptables ip nft
 	case $1 in
 	test)
-		need redis-server ethtool mkfs.ext4 docker-compose
+		need redis-server ethtool mkfs.ext4 docker-compose chromium
+		need_axe
 		need_without_service prometheus
 		;;
 	dev) need redis-server ethtool mkfs.ext4 clang llvm-strip bpf/bpf_helpers.h ;;

@@ -1,0 +1,141 @@
+package chromium
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+// The page of a large cluster. tests/e2e has the page of a real one.
+func TestLargeCluster(t *testing.T) {
+	s := simulate(t)
+	tab := Start(t, "")
+	tab.Open(s.link)
+	tab.Await("h1", "All is well")
+	for _, step := range []struct {
+		name string
+		run  func(*testing.T, *simulated, *Tab)
+	}{
+		{"first paint", testFirstPaint}, {"changes", testChanges}, {"long lists", testLongLists},
+		{"keyboard", testKeyboard}, {"texts stay text", testTexts},
+	} {
+		t.Run(step.name, func(t *testing.T) { step.run(t, s, tab.For(t)) })
+	}
+}
+
+// report logs durations. They never fail a test.
+func report(t *testing.T, what string, took []time.Duration) {
+	t.Helper()
+	slices.Sort(took)
+	t.Logf("%s: median %v, slowest of %d %v", what, took[len(took)/2].Round(time.Millisecond), len(took), slices.Max(took).Round(time.Millisecond))
+}
+
+// testFirstPaint measures from a blank tab until a view has its content.
+func testFirstPaint(t *testing.T, s *simulated, tab *Tab) {
+	for _, view := range []struct{ path, selector, text string }{
+		{"/", ".counts", "2000/2000 tasks"},
+		{"/services", "#services", "stack09_app9"},
+		{"/services/stack03_app4", "#tasks", "stack03_app4.10"},
+		{"/nodes", "#nodes", "n49"},
+		{"/nodes/n07", "#tasks", "stack19_app5.8"},
+	} {
+		var took []time.Duration
+		for range 3 {
+			start := time.Now()
+			tab.Open(s.address + view.path)
+			tab.Await(view.selector, view.text)
+			took = append(took, time.Since(start))
+		}
+		report(t, view.path, took)
+	}
+}
+
+func (s *simulated) setState(t *testing.T, node int, state api.NodeState) {
+	t.Helper()
+	s.commit(t, func(snap *api.Snapshot) []api.Change {
+		next := *snap.Nodes[nodeID(node)]
+		next.State = state
+		return []api.Change{{Node: &next}}
+	})
+}
+
+// testChanges measures from the start of a commit until the first screen shows its effect.
+func testChanges(t *testing.T, s *simulated, tab *Tab) {
+	tab.Open(s.address)
+	tab.Await("h1", "All is well")
+	var took []time.Duration
+	for i := range 5 {
+		for _, state := range []api.NodeState{api.NodeDown, api.NodeReady} {
+			start := time.Now()
+			s.setState(t, 10+i, state)
+			tab.Await("#changes li:first-child", fmt.Sprintf("n%d %s", 10+i, state))
+			tab.Await("h1", map[api.NodeState]string{api.NodeDown: "1 problem", api.NodeReady: "All is well"}[state])
+			took = append(took, time.Since(start))
+		}
+	}
+	report(t, "a change is visible", took)
+}
+
+// Lists are cut, and the address has the filter and the order.
+func testLongLists(t *testing.T, s *simulated, tab *Tab) {
+	tab.Open(s.address + "/services")
+	tab.Await(".more", "Show 100 more")
+	tab.Press(".more a")
+	tab.Await("#services", "stack19_app9")
+	tab.Type("[name=q]", "K07_APP\r")
+	tab.Await("#services tbody tr:first-child", "stack07_app0")
+	if got := Eval[string](tab, "location.search"); got != "?q=K07_APP" || len(tab.Rows("#services", 0)) != 10 {
+		t.Errorf("%d services at %s", len(tab.Rows("#services", 0)), got)
+	}
+	tab.Open(s.address + "/services/nothing")
+	tab.Await("main", `no service is called "nothing"`)
+	tab.Open(s.address + "/services/stack03_app4?span=7d&sort=cpu")
+	tab.Await(".charts", "peak")
+	tab.Examine("large-service")
+}
+
+// Changes take neither the focus nor what was typed.
+func testKeyboard(t *testing.T, s *simulated, tab *Tab) {
+	tab.Open(s.address + "/nodes")
+	tab.Await("#nodes", "n49")
+	tab.Keys("\t\r\tn2") // past the header, into the filter
+	s.setState(t, 3, api.NodeDown)
+	tab.Await("#node-node03", "down")
+	s.setState(t, 3, api.NodeReady)
+	tab.Keys("1\r")
+	tab.Await("#nodes tbody tr:first-child", "n21")
+	tab.Press("#nodes tbody a")
+	tab.Await("h1", "n21")
+	if got := Eval[string](tab, "location.pathname + ' ' + document.activeElement.id"); got != "/nodes/n21 view" {
+		t.Errorf("address and focus: %s", got)
+	}
+	Eval[bool](tab, "history.back(), true")
+	tab.Await("h1", "Nodes")
+	if diff := cmp.Diff([]string{"n21"}, tab.Rows("#nodes", 0)); diff != "" {
+		t.Errorf("after going back (-want +got):\n%s", diff)
+	}
+}
+
+// Texts of users and containers appear as they are, and create no elements.
+func testTexts(t *testing.T, s *simulated, tab *Tab) {
+	const text, shown = `"><img src=x onerror=alert(1)></span>` + "\u202e\x1b[2J", `"><img src=x onerror=alert(1)></span>\u202e\u001b[2J`
+	s.commit(t, func(snap *api.Snapshot) []api.Change {
+		node, svc, task := *snap.Nodes[nodeID(1)], *snap.Services["service0"], *snap.Tasks["task0001"]
+		node.Labels, node.Info.Kernel, svc.Spec.Task.Image = map[string]string{text: text}, text, text
+		task.Status = api.TaskStatus{State: api.TaskFailed, Message: text}
+		task.Note(time.Now(), text)
+		return []api.Change{{Node: &node}, {Service: &svc}, {Task: &task}}
+	})
+	for _, path := range []string{"/", "/services", "/services/stack00_app0", "/nodes/n01", "/tasks/task0001", "/events"} {
+		tab.Open(s.address + path)
+		tab.Await("main", shown)
+		if images := tab.Texts("img"); len(images) > 0 {
+			t.Errorf("%s has %d images", path, len(images))
+		}
+	}
+}
