@@ -211,7 +211,7 @@ func (v topView) rows(c *overview.Cluster) (nodes, workload []topRow) {
 		return len(v.services) > 0 && !slices.Contains(v.services, cmp.Or(r.Service, r.Name))
 	})
 	problems := make(map[[2]string]string)
-	for _, p := range overview.Problems(c, c.Usage.At) {
+	for _, p := range overview.Problems(c) {
 		problems[[2]string{string(p.Kind), p.Name}] = p.State + ": " + p.Why
 	}
 	for _, rows := range [][]topRow{nodes, workload} {

@@ -27,7 +27,7 @@ const (
 // lines returns the display, within a height and a width.
 func (v topView) lines(c *overview.Cluster, height, width int) []topLine {
 	now := c.Usage.At
-	problems, changes := problemLines(overview.Problems(c, now)), changeLines(overview.Changes(c.Events, topChanges), now)
+	problems, changes := problemLines(overview.Problems(c)), changeLines(overview.Changes(c.Events, topChanges), now)
 	nodes, workload := v.rows(c)
 	room := share(height-topFrame, []int{len(problems), len(workload), len(nodes), len(changes)}, []int{2, 3, 2, 1})
 	if n := room[0]; 0 < n && n < len(problems) {

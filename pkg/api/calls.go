@@ -205,6 +205,7 @@ type ServiceStatus struct {
 	Failures    int           `json:"failures,omitempty"`
 	Unplaceable bool          `json:"unplaceable,omitempty"` // no node suits a task
 	GaveUp      bool          `json:"gaveUp,omitempty"`      // a task failed, and the restart policy allows no other
+	CrashLoops  int           `json:"crashLoops,omitempty"`  // slots whose tasks fail again and again, even if one runs now
 	Update      *UpdateStatus `json:"update,omitempty"`      // the last; nil: none
 }
 

@@ -97,6 +97,7 @@ func serviceStatus(snap *api.Snapshot, svc *api.Service, tasks []*api.Task, acke
 	status.Converged = status.UpToDate+status.Completed == status.Desired &&
 		len(occupied)+status.Completed == status.Desired && leaving == 0
 	status.MonitorLeft = orchestrator.MonitorLeft(svc, tasks, now)
+	status.CrashLoops = orchestrator.CrashLoops(svc, tasks, now)
 	if svc.Spec.Mode.Job() {
 		done := completions(snap, svc, tasks)
 		status.Completed, status.MaxConcurrent = len(done), status.Desired

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 )
@@ -29,17 +28,12 @@ type Problem struct {
 	Why   string   `json:"why"`   // one line
 }
 
-const (
-	// A service is in a crash loop after crashLoop failed tasks within crashWindow.
-	crashLoop   = 3
-	crashWindow = 5 * time.Minute
-	// fullDisk is the used share from which a disk is a problem.
-	fullDisk = 0.9
-)
+// fullDisk is the used share from which a disk is a problem.
+const fullDisk = 0.9
 
 // Problems returns what is broken, causes before their effects: the cluster, nodes, services.
 // Tasks that are only starting are no problem.
-func Problems(c *Cluster, now time.Time) []Problem {
+func Problems(c *Cluster) []Problem {
 	var problems []Problem
 	if !slices.ContainsFunc(c.Nodes, func(n api.NodeEntry) bool { return n.Leader }) {
 		problems = append(problems, Problem{api.KindCluster, "cluster", "no leader",
@@ -51,7 +45,7 @@ func Problems(c *Cluster, now time.Time) []Problem {
 			problems = append(problems, Problem{api.KindNode, n.Hostname, state, why})
 		}
 	}
-	failed, unreachable := failures(c.Events, now), routeProblems(c.Routes)
+	failed, unreachable := lastFailures(c.Events), routeProblems(c.Routes)
 	for i := range c.Services {
 		s := &c.Services[i]
 		if why := cmp.Or(serviceProblem(s, failed[s.Spec.Name]), unreachable[s.Spec.Name]); why != "" {
@@ -90,37 +84,31 @@ func FullestDisk(disks []api.DiskUsage) (fullest api.DiskUsage, used float64) {
 	return fullest, used
 }
 
-// serviceProblem says what is wrong with a service, given the recent failures of its tasks.
-func serviceProblem(s *api.ServiceEntry, failed []api.ClusterEvent) string {
+// serviceProblem says what is wrong with a service, given the last failure of one of its tasks.
+func serviceProblem(s *api.ServiceEntry, failure string) string {
 	status := &s.Status
 	switch {
 	case status.Update.Paused():
 		return cmp.Or(status.Reason, "its update is paused")
 	case !status.Converged && (status.Failures > 0 || status.Unplaceable || status.GaveUp):
 		return cmp.Or(status.Reason, "its tasks fail")
-	case len(failed) >= crashLoop && !status.Mode.Job():
-		last := failed[len(failed)-1]
-		return fmt.Sprintf("%d tasks failed within %s; %s: %s", len(failed), Duration(crashWindow), last.Name, cmp.Or(last.Why, last.What))
+	case status.CrashLoops > 0:
+		return "its tasks fail again and again" + failure
 	case status.Running+status.Completed < status.Desired && !status.Update.Running() && !status.Mode.Job():
 		return status.Reason
 	}
 	return ""
 }
 
-// failures returns the recent events of failed tasks by service. Failures before a change of the
-// service do not count: the change may have mended their cause.
-func failures(events []api.ClusterEvent, now time.Time) map[string][]api.ClusterEvent {
-	failed := make(map[string][]api.ClusterEvent)
-	for _, e := range events {
-		switch {
-		case now.Sub(e.At) > crashWindow:
-		case e.Kind == api.KindService:
-			delete(failed, e.Name)
-		case Failed(e) && e.Kind == api.KindTask && e.What != string(api.TaskOrphaned):
-			failed[e.Service] = append(failed[e.Service], e)
+// lastFailures returns the last failure of a task by service, as the end of a sentence.
+func lastFailures(events []api.ClusterEvent) map[string]string {
+	last := make(map[string]string)
+	for _, e := range slices.Backward(events) {
+		if e.What == string(api.TaskFailed) && last[e.Service] == "" {
+			last[e.Service] = "; " + e.Name + ": " + cmp.Or(e.Why, e.What)
 		}
 	}
-	return failed
+	return last
 }
 
 // routeProblems returns the first problem of each service's host names.

@@ -1,7 +1,6 @@
 package overview
 
 import (
-	"slices"
 	"testing"
 	"time"
 
@@ -49,12 +48,9 @@ func TestProblems(t *testing.T) {
 			[]Problem{{api.KindService, "web", "1/2", "no node has memory"}}},
 		"paused": {func(c *Cluster) { c.Services[0].Status.Update = &api.UpdateStatus{State: api.UpdatePaused} },
 			[]Problem{{api.KindService, "web", "2/2", "its update is paused"}}},
-		"between two crashes": {func(c *Cluster) { c.Events = crashes },
-			[]Problem{{api.KindService, "web", "2/2", "3 tasks failed within 5m; web.1: exited with code 1"}}},
-		"old crashes": {func(c *Cluster) { c.Events = append([]api.ClusterEvent{crash(time.Hour)}, crashes[1:]...) }, nil},
-		"updated after crashes": {func(c *Cluster) {
-			c.Events = append(slices.Clone(crashes), api.ClusterEvent{At: now, Kind: api.KindService, Name: "web", What: "updated"})
-		}, nil},
+		"between two crashes": {func(c *Cluster) { c.Events, c.Services[0].Status.CrashLoops = crashes, 1 },
+			[]Problem{{api.KindService, "web", "2/2", "its tasks fail again and again; web.1: exited with code 1"}}},
+		"after crashes": {func(c *Cluster) { c.Events = crashes }, nil},
 		"host name": {func(c *Cluster) { c.Routes = []api.RouteEntry{{Host: "a.test", Service: "web", Problem: "expired"}} },
 			[]Problem{{api.KindService, "web", "2/2", "a.test: expired"}}},
 	} {
@@ -69,7 +65,7 @@ func TestProblems(t *testing.T) {
 			}},
 		}
 		c.change(cluster)
-		if diff := cmp.Diff(c.want, Problems(cluster, now)); diff != "" {
+		if diff := cmp.Diff(c.want, Problems(cluster)); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
 	}

@@ -88,7 +88,7 @@ func (v *visit) loadCluster() error {
 		v.Routes = routes.Routes
 	}
 	v.Usage, _ = lately[api.ClusterUsage](v, api.ProcUsage, &api.UsageRequest{}, usageAge)
-	v.Problems = overview.Problems(&v.Cluster, time.Now())
+	v.Problems = overview.Problems(&v.Cluster)
 	return nil
 }
 
