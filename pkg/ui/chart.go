@@ -28,7 +28,7 @@ type figure struct {
 }
 
 var (
-	cpuFigure    = figure{title: "CPU", value: func(p *api.Point) float64 { return p.CPU }, text: cpuText, least: 0.05}
+	cpuFigure    = figure{title: "CPU cores", value: func(p *api.Point) float64 { return p.CPU }, text: cores, least: 0.05}
 	memoryFigure = figure{title: "Memory", value: func(p *api.Point) float64 { return float64(p.Memory) },
 		text: func(v float64) string { return overview.Bytes(int64(v)) }, least: 1 << 20}
 	openFigure      = figure{title: "Open connections", value: func(p *api.Point) float64 { return float64(p.Connections) }, text: rate, least: 4}

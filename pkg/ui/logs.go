@@ -14,7 +14,8 @@ import (
 )
 
 const (
-	// tailLines is how many past lines of each task the view begins with. A search looks at searchLines.
+	// tailLines is how many past lines of each task the view begins with. A search, and a
+	// log that continues, look at searchLines.
 	tailLines   = 200
 	searchLines = 10000
 	// maxLine limits a line, in bytes.
@@ -28,7 +29,10 @@ const (
 )
 
 // logFilter selects the output of a stack, or of a service or task.
-type logFilter struct{ stack, name, search string }
+type logFilter struct {
+	stack, name, search string
+	after               time.Time // of the last line that the browser has; zero: none
+}
 
 // logsView shows a form. The output that it selects follows in the same stream.
 func logsView(v *visit) (string, any, error) {
@@ -36,7 +40,7 @@ func logsView(v *visit) (string, any, error) {
 	if of == "" {
 		return "Logs", "", nil
 	}
-	v.log = &logFilter{name: of, search: v.Get("q")}
+	v.log = &logFilter{name: of, search: v.Get("q"), after: v.lastLine}
 	subject := of
 	if stack, ok := strings.CutPrefix(of, "stack:"); ok {
 		v.log.stack, subject = stack, "stack "+stack
@@ -106,8 +110,11 @@ func (f *logFilter) follow(ctx context.Context, client *rpc.Client, out *stream)
 // read calls each for the matching lines of the output.
 func (f *logFilter) read(ctx context.Context, client *rpc.Client, each func(logLine)) error {
 	options := api.LogOptions{Follow: true, Tail: tailLines}
-	if f.search != "" {
+	if f.search != "" || !f.after.IsZero() {
 		options.Tail = searchLines
+	}
+	if !f.after.IsZero() {
+		options.Since = f.after.Add(time.Nanosecond)
 	}
 	split := &lineSplitter{search: searchFor(f.search), each: each, begun: make(map[lineSource]*api.LogChunk)}
 	defer split.flush()

@@ -70,8 +70,8 @@ func nodeView(v *visit) (string, any, error) {
 	if n == nil {
 		return "", nil, api.Errorf(api.CodeNotFound, "no node is called %q", v.name)
 	}
-	cpu := cpuFigure // as a share of the machine, as in the tables
-	cpu.value = func(p *api.Point) float64 { return p.CPU / float64(max(1, n.Info.CPUs)) }
+	cpu, memory := cpuFigure, memoryFigure // on the scale of the machine
+	cpu.least, memory.least = max(cpu.least, float64(n.Info.CPUs)), max(memory.least, float64(n.Info.MemoryBytes))
 	tasks, err := v.taskTables(&api.TasksRequest{Node: string(n.ID)})
 	return n.Hostname, struct {
 		*nodeRow
@@ -80,7 +80,7 @@ func nodeView(v *visit) (string, any, error) {
 		Events []api.ClusterEvent
 	}{
 		nodeRow: v.nodeRow(n), taskTables: tasks,
-		Past:   v.charts(api.KindNode, n.Hostname, cpu, memoryFigure, diskFigure, tasksFigure, openFigure, newFigure),
+		Past:   v.charts(api.KindNode, n.Hostname, cpu, memory, diskFigure, tasksFigure, openFigure, newFigure),
 		Events: v.latestEvents(ownEvents, func(e *api.ClusterEvent) bool { return e.Node == n.Hostname || e.ID == string(n.ID) }),
 	}, err
 }

@@ -96,14 +96,14 @@ func TestChart(t *testing.T) {
 	}
 	points := []api.Point{point(0, 0), point(1, 2), point(5, 1)}
 	want := chart{
-		Title: "CPU", Mean: "100%", Peak: "200%", PeakAt: points[1].At,
+		Title: "CPU cores", Mean: "1.00", Peak: "2.00", PeakAt: points[1].At,
 		Line: "M0 98.0 100 6.0 h0M500 52.0 h0", Area: "M0 100 0 98.0 100 6.0 V100ZM500 100 500 52.0 V100Z",
 	}
 	axis := timeAxis{from, 10 * time.Minute, time.Minute}
 	if diff := cmp.Diff(want, cpuFigure.draw(points, axis)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
-	if last := cpuFigure.draw(append(points, point(9, 0.5)), axis).Last; last != "50%" {
+	if last := cpuFigure.draw(append(points, point(9, 0.5)), axis).Last; last != "0.50" {
 		t.Errorf("present value %q", last)
 	}
 	if diff := cmp.Diff(chart{Title: "Handshake"}, handshakeFigure.draw(points, axis)); diff != "" {

@@ -34,6 +34,7 @@ var measures = map[string]func(*api.Usage) float64{
 	"memory":      func(u *api.Usage) float64 { return float64(u.Memory) },
 	"connections": func(u *api.Usage) float64 { return float64(u.Connections) },
 	"new":         func(u *api.Usage) float64 { return u.NewConnections },
+	"requests":    func(u *api.Usage) float64 { return u.Requests },
 	"handshake":   func(u *api.Usage) float64 { return float64(u.Handshake) },
 }
 

@@ -21,7 +21,7 @@ var viewFiles embed.FS
 var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"bytes": overview.Bytes, "counted": overview.Counted, "failed": overview.Failed, "ports": overview.Ports,
-		"cpu": cpuText, "percent": percent, "rate": rate, "millis": millis,
+		"cores": cores, "percent": percent, "rate": rate, "millis": millis,
 		"link": link, "stamp": func(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) },
 	}).ParseFS(viewFiles, "views/*.html"))
 })
@@ -44,19 +44,13 @@ func link(kind api.Kind, name any) string {
 	return "/" + string(kind) + "s/" + url.PathEscape(fmt.Sprint(name))
 }
 
-// cpuText formats cores as `docker stats` does: 100% is one core.
-func cpuText(cores float64) string {
-	if cores < 0.0995 {
-		return fmt.Sprintf("%.1f%%", 100*cores)
-	}
-	return percent(cores)
-}
+func cores(n float64) string { return fmt.Sprintf("%.2f", n) }
 
 func percent(share float64) string { return fmt.Sprintf("%.0f%%", 100*share) }
 
 func rate(perSecond float64) string {
-	if perSecond > 0 && perSecond < 9.95 {
-		return fmt.Sprintf("%.1f", perSecond)
+	if perSecond < 10 {
+		return strings.TrimSuffix(fmt.Sprintf("%.1f", perSecond), ".0")
 	}
 	return fmt.Sprintf("%.0f", perSecond)
 }

@@ -40,17 +40,19 @@ type visit struct {
 	client   *rpc.Client
 	recent   *recent
 	deadline time.Time
-	name     string // of the object in the address
+	name     string    // of the object in the address
+	lastLine time.Time // of the log that the browser shows already
 
 	incomplete bool       // an answer is missing, and may arrive soon
 	log        *logFilter // the output that follows the view; nil: none
 }
 
 func (s *Server) newVisit(ctx context.Context, r *http.Request, who Visitor, events []api.ClusterEvent) *visit {
+	lastLine, _ := time.Parse(time.RFC3339Nano, r.Header.Get("Last-Line")) // zero without one
 	return &visit{
 		address: address{strings.TrimPrefix(r.URL.EscapedPath(), "/api/view"), r.URL.Query()},
 		Cluster: overview.Cluster{Events: events}, Who: who, Place: s.Name,
-		ctx: ctx, client: s.Client, recent: &s.recent, deadline: time.Now().Add(firstAnswers), name: r.PathValue("name"),
+		ctx: ctx, client: s.Client, recent: &s.recent, deadline: time.Now().Add(firstAnswers), name: r.PathValue("name"), lastLine: lastLine,
 	}
 }
 

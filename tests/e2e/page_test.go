@@ -190,11 +190,18 @@ func testPageLogs(t *testing.T, v pageUser) {
 	v.Examine("logs")
 	v.Type("[name=q]", "<B>\r")
 	v.Await("#log:empty", "")
-	v.run(t, "n1", "service", "create", "--detach", "--name", "shout", "--restart-condition", "none", "--env", "VERSION=<b>bold</b>", probeImage("v1"))
+	v.run(t, "n1", "service", "create", "--detach", "--name", "shout", "--env", "VERSION=<b>bold</b>", probeImage("v1"))
 	v.Open(v.address + "/logs?of=shout&q=%3CB%3E") // before the task has started: the page follows
 	v.Await("#log samp", "version=<b>bold</b>")
 	if diff := cmp.Diff([]string{"<b>"}, v.Texts("#log samp *")); diff != "" {
 		t.Errorf("marked (-want +got):\n%s", diff)
+	}
+	v.Press("#live") // a log continues where it was paused
+	v.run(t, "n1", "service", "update", "--env-add", "VERSION=<b>next</b>", "--update-monitor", "0s", "shout")
+	v.Press("#live")
+	v.Await("#log samp", "version=<b>next</b>")
+	if lines := v.Texts("#log mark"); len(lines) != 2 {
+		t.Errorf("after a pause the log has: %q", v.Texts("#log samp"))
 	}
 	v.run(t, "n1", "service", "rm", "shout")
 }
@@ -214,7 +221,7 @@ func testPageActions(t *testing.T, v pageUser) {
 	v.Type("[name=replicas]", "1\r")
 	v.Await("#why", "memory")
 	v.Press("#tasks tbody a")
-	v.Await("#reasons", "3 nodes refused")
+	v.Await("#reasons", "n3 is without")
 	v.Examine("task")
 	v.Press("nav [href='/']")
 	v.Await("#problems", "shop_search 0/1")

@@ -12,8 +12,8 @@ let heard = null; // time of the last message
 
 // Calls
 
-function request(path, options) {
-  return fetch(path, {...options, headers: {Authorization: `Bearer ${localStorage.token ?? ''}`}});
+function request(path, options, headers) {
+  return fetch(path, {...options, headers: {...headers, Authorization: `Bearer ${localStorage.token ?? ''}`}});
 }
 
 async function post(path, fields) {
@@ -47,9 +47,9 @@ async function follow(arrive = () => {}) {
     let watchdog = setTimeout(signal.onabort, silence);
     let why = 'orch does not answer';
     try {
-      const response = await request(`/api/view${location.pathname}${location.search}`, {signal: attempt.signal});
+      const response = await request(`/api/view${location.pathname}${location.search}`, {signal: attempt.signal}, {'Last-Line': lastLine()});
       if (response.status === 401) return showSignedOut();
-      document.getElementById('log')?.replaceChildren();
+      document.querySelector('#log .end')?.remove();
       for await (const message of messages(response)) {
         if (message.error) {
           why = message.error;
@@ -73,6 +73,9 @@ async function follow(arrive = () => {}) {
     await new Promise(resolve => setTimeout(resolve, retry));
   }
 }
+
+// lastLine returns the time after which a log continues.
+const lastLine = () => [...document.querySelectorAll('#log time')].at(-1)?.dateTime ?? '';
 
 const isLive = () => live.getAttribute('aria-pressed') === 'true';
 
@@ -178,6 +181,7 @@ async function open() {
     if (token) localStorage.token = token;
     refusal = error ?? '';
   }
+  document.getElementById('log')?.replaceChildren();
   const section = '/' + location.pathname.split('/')[1].replace('tasks', 'services');
   for (const a of document.querySelectorAll('nav a')) a.ariaCurrent = a.pathname === section ? 'page' : null;
   setLive(true, () => {
