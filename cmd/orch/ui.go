@@ -40,6 +40,9 @@ prints a link that signs one browser in.`,
 			if link {
 				return printUILink(cmd, c, role)
 			}
+			if rpc.ReadIn(cmd.Context()) == api.ReadConsistent {
+				return errors.New("the page shows the state of the asked manager, so that it works without a leader: leave out --consistent")
+			}
 			if role != "" {
 				return errors.New("--role is the role of a link: give --link too")
 			}
