@@ -70,7 +70,7 @@ groups:
         annotations:
           summary: 'The Docker Engine of {{ $labels.node }} does not answer'
           description: 'Tasks keep running there, but none can start or stop. Run `orch doctor`.'
-          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#a-node-is-down
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#the-docker-engine-does-not-answer
       - alert: OrchDiskFull
         expr: min by (job, instance, node) (orch_disk_free_bytes / orch_disk_size_bytes) < 0.1
         for: 5m
@@ -147,7 +147,7 @@ groups:
         annotations:
           summary: 'Connections to {{ $labels.service }} open slowly'
           description: 'More than a tenth of the TCP handshakes take over a second. Run `orch doctor`.'
-          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#clients-get-no-answer
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#some-requests-time-out
       - alert: OrchNetworkFault
         expr: |
           sum by (job, instance, node, reason) (
@@ -158,7 +158,7 @@ groups:
         annotations:
           summary: '{{ or $labels.node $labels.instance }} drops packets ({{ $labels.reason }})'
           description: '`orch net drops` explains the reason and shows an example.'
-          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#clients-get-no-answer
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#traffic-fails-on-one-node
       - alert: OrchHTTPErrors
         expr: |
           sum by (job, service) (rate(orch_http_requests_total{class="5xx", service!=""}[5m])) > 0.1
@@ -199,7 +199,7 @@ groups:
         annotations:
           summary: 'The certificate of {{ $labels.host }} expires soon, or has expired'
           description: '`orch http ls` says why it is not renewed.'
-          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#clients-get-no-answer
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#a-host-name-has-no-valid-certificate
       - alert: OrchHostCertificateMissing
         expr: max by (job, host) (orch_http_certificate_expiry_timestamp_seconds == 0 and on (job, instance) orch:newest_manager)
         for: 30m
@@ -207,4 +207,4 @@ groups:
         annotations:
           summary: '{{ $labels.host }} has no certificate'
           description: '`orch http ls` says what to do.'
-          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#clients-get-no-answer
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#a-host-name-has-no-valid-certificate
