@@ -238,7 +238,7 @@ func serviceRows(c *overview.Cluster) (rows []topRow) {
 			replicas: cmp.Or(replicas[s.ID], fmt.Sprint(s.Tasks)),
 		}
 		if s.Unmeasured > 0 {
-			row.Error, row.unmeasured = "lacks the figures of "+overview.Counted(s.Unmeasured, "task"), s.Unmeasured == s.Tasks
+			row.Error, row.unmeasured = fmt.Sprint(s.Unmeasured, " unmeasured"), s.Unmeasured == s.Tasks
 		}
 		rows = append(rows, row)
 	}
