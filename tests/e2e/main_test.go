@@ -168,6 +168,7 @@ var traffic = []step{
 }
 
 var managing = []step{
+	{"usage", nil, testUsage},
 	{"secrets and configs", nil, testFiles},
 	{"services without a file", []string{blog}, testOwnService},
 	{"firewalls", []string{blog}, testFirewalls}, // while two nodes have no volume

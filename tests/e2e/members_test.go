@@ -157,8 +157,10 @@ func isWorker(t *testing.T, c *cluster, node string) error {
 	if err == nil || !strings.Contains(err.Error(), node+" is a worker") {
 		return fmt.Errorf("orch node ls there: %v", err)
 	}
-	if _, err := os.Stat(filepath.Join(c.find(node).StateDir, "raft")); !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("the state of Raft is still there: %v", err)
+	for _, dir := range []string{"raft", "history"} {
+		if _, err := os.Stat(filepath.Join(c.find(node).StateDir, dir)); !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("the directory %s is still there: %v", dir, err)
+		}
 	}
 	return nil
 }
@@ -321,7 +323,9 @@ func (c *cluster) hasLeft(t *testing.T, node, asked string) {
 			t.Errorf("an interface that is left: %s", line)
 		}
 	}
-	if _, err := os.Stat(filepath.Join(c.find(node).StateDir, "raft")); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("the state of Raft is still there: %v", err)
+	for _, dir := range []string{"raft", "history"} {
+		if _, err := os.Stat(filepath.Join(c.find(node).StateDir, dir)); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("the directory %s is still there: %v", dir, err)
+		}
 	}
 }

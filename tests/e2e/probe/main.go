@@ -54,6 +54,8 @@ func main() {
 			run = job
 		case "echo":
 			run = echo
+		case "work":
+			run = work
 		}
 	}
 	if err := run(); err != nil {
