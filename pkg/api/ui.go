@@ -64,6 +64,11 @@ type UILink struct {
 	Addrs   []string  `json:"addrs"` // ADDRESS:PORT of the page on each manager that is ready
 }
 
+// UsedUILink returns the error for a code that signs nobody in.
+func UsedUILink() error {
+	return Errorf(CodeDenied, "this link has been used or has expired: ask for a new one")
+}
+
 // UISecret is a link's code or a session's token.
 type UISecret struct {
 	Secret string `json:"secret"`

@@ -49,6 +49,8 @@ type Server struct {
 	reports  *rpc.Limiter[api.NodeID] // entries stored for a node
 	reported *rpc.Limiter[api.NodeID] // KB stored for a node
 	examined *rpc.Limiter[api.NodeID] // diagnoses for a user
+	uiLinks  *rpc.Limiter[api.NodeID] // links for a user
+	uiClosed atomic.Pointer[closedPort]
 	past     eventLog
 	loads    loads
 	history  *history.Store
@@ -68,6 +70,7 @@ func New(cfg Config) *Server {
 	s.reports = rpc.NewLimiter[api.NodeID](reportBurst, reportEvery, cfg.Now)
 	s.reported = rpc.NewLimiter[api.NodeID](reportKBBurst, reportKBEvery, cfg.Now)
 	s.examined = rpc.NewLimiter[api.NodeID](examineBurst, examineEvery, cfg.Now)
+	s.uiLinks = rpc.NewLimiter[api.NodeID](uiLinkBurst, uiLinkEvery, cfg.Now)
 
 	rpc.Handle(s.mux, api.ProcDeploy, s.Deploy)
 	rpc.HandleStream(s.mux, api.ProcWatchStack, s.WatchStack)

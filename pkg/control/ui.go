@@ -18,7 +18,19 @@ const (
 	// one ends when the user has too many.
 	maxUISessions        = 256
 	maxUISessionsPerUser = 32
+	// A user gets uiLinkBurst links in a row, and then one per uiLinkEvery. Each is a write, which
+	// viewers cannot cause otherwise.
+	uiLinkBurst = 64
+	uiLinkEvery = 10 * time.Second
+	// uiCloseTime is how long managers may still listen on a port that the page has given up.
+	uiCloseTime = time.Minute
 )
+
+// closedPort is a port that the page has given up.
+type closedPort struct {
+	port uint16
+	at   time.Time
+}
 
 // setUI switches the web page on or off, or moves it to another port. Switching it off ends all sessions.
 func setUI(snap *api.Snapshot, c *api.Cluster, req *api.UpdateClusterRequest) error {
@@ -49,8 +61,16 @@ func setUI(snap *api.Snapshot, c *api.Cluster, req *api.UpdateClusterRequest) er
 func (s *Server) checkUIPort(ctx context.Context, req *api.UpdateClusterRequest) error {
 	snap := s.Replica.Snapshot()
 	next := *snap.Cluster
-	if err := setUI(snap, &next, req); err != nil || next.UI == nil || snap.Cluster.UI != nil && snap.Cluster.UI.Port == next.UI.Port {
+	was := snap.Cluster.UI
+	if err := setUI(snap, &next, req); err != nil || was != nil && next.UI != nil && was.Port == next.UI.Port {
 		return err
+	}
+	closed := s.uiClosed.Load()
+	if was != nil {
+		s.uiClosed.Store(&closedPort{was.Port, s.Now()})
+	}
+	if next.UI == nil || closed != nil && closed.port == next.UI.Port && s.Now().Sub(closed.at) < uiCloseTime {
+		return nil
 	}
 	for _, a := range askNodes[api.Empty, api.Listeners](ctx, s, api.ProcListeners, readyNodes(snap, isManager), &api.Empty{}, checkTimeout).Nodes {
 		if a.Answer != nil && slices.ContainsFunc(a.Answer.Addrs, func(l netip.AddrPort) bool { return l.Port() == next.UI.Port }) {
@@ -62,6 +82,9 @@ func (s *Server) checkUIPort(ctx context.Context, req *api.UpdateClusterRequest)
 
 // UILink creates a link that signs one browser in, with the caller's role or a lesser one.
 func (s *Server) UILink(ctx context.Context, req *api.UILinkRequest) (*api.UILink, error) {
+	if caller := rpc.CallerOf(ctx); caller.Role == api.RoleUser && !s.uiLinks.Allow(caller.Node) {
+		return nil, api.Errorf(api.CodeUnavailable, "you asked for %d links in a row: try again in %v", uiLinkBurst, uiLinkEvery)
+	}
 	link := &api.UILink{Code: api.NewID(s.Rand), Expires: s.timestamp().Add(uiLinkLife)}
 	err := s.changeSessions(ctx, func(snap *api.Snapshot, sessions []api.UISession) ([]api.UISession, error) {
 		session, err := uiAccess(snap, rpc.CallerOf(ctx), req.Role)
@@ -123,7 +146,7 @@ func (s *Server) UISignIn(ctx context.Context, code *api.UISecret) (*api.UISecre
 	err := s.changeSessions(ctx, func(_ *api.Snapshot, sessions []api.UISession) ([]api.UISession, error) {
 		at := sessionWith(sessions, code.Secret)
 		if at < 0 || !sessions[at].Link {
-			return nil, api.Errorf(api.CodeDenied, "this link has been used or has expired: ask for a new one")
+			return nil, api.UsedUILink()
 		}
 		session := &sessions[at]
 		session.Digest, session.Link, session.Expires = api.UIDigest(token), false, now.Add(uiSessionLife)

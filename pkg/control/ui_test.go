@@ -42,6 +42,7 @@ func TestUISettings(t *testing.T) {
 		{api.UpdateClusterRequest{UIPort: new(uint16(9000))}, 9000},
 		{api.UpdateClusterRequest{UI: new(true)}, 9000},
 		{api.UpdateClusterRequest{UI: new(false)}, 0},
+		{api.UpdateClusterRequest{UI: new(true), UIPort: new(uint16(9000))}, 9000}, // before the page has closed its port
 	} {
 		if err := update(step.req); err != nil || port() != step.want {
 			t.Errorf("port %d, want %d: %v", port(), step.want, err)
@@ -99,6 +100,11 @@ func TestUISessions(t *testing.T) {
 	if roleAfter(veras, 0) != "" || roleAfter(guests, 0) != "" || roleAfter(adas, 0) != api.UserAdmin {
 		t.Error("too many links, or a sign-out, ended other sessions than their own")
 	}
+	err = nil
+	for i := 0; err == nil && i < 10*uiLinkBurst; i++ {
+		_, err = link(viewer, "")
+	}
+	refusedWith(t, "links without end", err, "links in a row")
 	switchPage(false)
 	switchPage(true)
 	if roleAfter(adas, 0) != "" {
