@@ -20,17 +20,22 @@ func (v *visit) latestEvents(limit int, matches func(*api.ClusterEvent) bool) (e
 	return events
 }
 
+// maxEvents limits the list of events: it is rendered again after each change.
+const maxEvents = 1000
+
 // eventsView lists and searches the events that the manager keeps.
 func eventsView(v *visit) (string, any, error) {
 	kind := v.Get("kind")
-	events := v.latestEvents(keptEvents, func(e *api.ClusterEvent) bool {
+	events := v.latestEvents(maxEvents, func(e *api.ClusterEvent) bool {
 		return (kind == "" || kind == string(e.Kind) || kind == "failure" && overview.Failed(*e)) && contains(v.Get("q"), e.Name, e.Node, e.What, e.Why)
 	})
 	return "Events", struct {
 		table[api.ClusterEvent]
 		Kinds []string
+		Cut   bool // older events may match too
 	}{
 		newTable(v.address, events, "", maxRows, func(api.ClusterEvent) *api.Usage { return nil }),
 		[]string{"failure", "service", "task", "node", "network", "secret", "config"},
+		len(events) == maxEvents,
 	}, nil
 }

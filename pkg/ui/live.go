@@ -1,15 +1,14 @@
 package ui
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/rpc"
@@ -21,8 +20,6 @@ const (
 	refresh = 2 * time.Second
 	// renderRest is the shortest pause between two renderings.
 	renderRest = 100 * time.Millisecond
-	// keptEvents limits the events that a stream has in memory.
-	keptEvents = 20000
 )
 
 // follow sends a view, and sends it again when it changes, until the browser leaves. After an error
@@ -35,40 +32,57 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request, who Visitor, v v
 	w.Header().Set("X-Accel-Buffering", "no") // for proxies in front
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{})
 	out := &stream{w: w}
-	g, ctx := errgroup.WithContext(rpc.WithRead(r.Context(), api.ReadStale))
-	events := &eventFeed{changed: make(chan struct{}, 1)}
-	g.Go(func() error { return events.follow(ctx, s.Client) })
-	g.Go(func() error {
-		var shown message
-		var tick <-chan time.Time // nil at first: the first rendering needs the events
-		for {
-			select {
-			case <-ctx.Done():
-				return nil
-			case <-events.changed:
-			case <-tick:
-			}
-			began := time.Now()
-			visit := s.newVisit(ctx, r, who, events.list())
-			next, err := visit.render(v)
-			if err == nil {
-				err = out.send(next.without(shown))
-			}
-			if err != nil {
-				return err
-			}
-			if visit.log != nil && tick == nil {
-				g.Go(func() error { return visit.log.follow(ctx, s.Client, out) })
-			}
-			shown, tick = next, time.After(refresh)
-			if visit.incomplete {
-				tick = time.After(renderRest)
-			}
-			pause(ctx, max(renderRest, min(time.Since(began), 3*renderRest)))
-		}
-	})
-	if err := g.Wait(); err != nil && r.Context().Err() == nil {
+	defer s.views.add(who.Name, -1)
+	if s.views.add(who.Name, 1) > maxViews {
+		_ = out.send(message{Error: fmt.Sprintf("your user has %d views open, which is the maximum: close some tabs", maxViews)})
+		return
+	}
+	if err := s.render(r, who, v, out); r.Context().Err() == nil {
 		_ = out.send(message{Error: err.Error()}) // the browser may have left
+	}
+}
+
+// render sends renderings until an error occurs. It runs in the request's goroutine: net/http catches
+// a panic there, which elsewhere would end the manager.
+func (s *Server) render(r *http.Request, who Visitor, v view, out *stream) error {
+	var output sync.WaitGroup
+	defer output.Wait()
+	ctx, cancel := context.WithCancelCause(rpc.WithRead(r.Context(), api.ReadStale))
+	defer cancel(nil)
+	var shown message
+	for first := true; ; first = false {
+		events, changed, err := s.feed.latest(ctx)
+		if err != nil {
+			return cmp.Or(context.Cause(ctx), err)
+		}
+		began := time.Now()
+		visit := s.newVisit(ctx, r, who, events)
+		next, err := visit.render(v)
+		if err == nil {
+			err = out.send(next.without(shown))
+		}
+		if err != nil {
+			return cmp.Or(context.Cause(ctx), err)
+		}
+		shown = next
+		if log := visit.log; log != nil && first {
+			output.Go(func() {
+				if err := log.follow(ctx, s.Client, out); err != nil {
+					cancel(err)
+				}
+			})
+		}
+		due := time.After(refresh)
+		if visit.incomplete {
+			due = time.After(renderRest)
+		}
+		pause(ctx, max(renderRest, min(time.Since(began), 3*renderRest)))
+		select {
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-changed:
+		case <-due:
+		}
 	}
 }
 
@@ -95,37 +109,4 @@ func (s *stream) send(m message) error {
 	control, encoder := http.NewResponseController(s.w), json.NewEncoder(s.w)
 	encoder.SetEscapeHTML(false)
 	return errors.Join(control.SetWriteDeadline(time.Now().Add(ioTime)), encoder.Encode(m), control.Flush())
-}
-
-// eventFeed collects the cluster's events, and signals every change of the state.
-type eventFeed struct {
-	changed chan struct{}
-
-	mu     sync.Mutex
-	events []api.ClusterEvent // oldest first; only appended to
-}
-
-func (f *eventFeed) follow(ctx context.Context, client *rpc.Client) error {
-	req := &api.EventsRequest{Since: time.Now().Add(-api.MaxHistory)}
-	err := rpc.Stream(ctx, client, api.ProcEvents, req, func(m *api.Events) error {
-		f.mu.Lock()
-		f.events = append(f.events, m.Events...)
-		f.events = f.events[max(0, len(f.events)-keptEvents):]
-		f.mu.Unlock()
-		select {
-		case f.changed <- struct{}{}:
-		default:
-		}
-		return nil
-	})
-	if err == nil {
-		return errors.New("the manager has ended the stream of events")
-	}
-	return err
-}
-
-func (f *eventFeed) list() []api.ClusterEvent {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return slices.Clip(f.events)
 }

@@ -24,6 +24,8 @@ const (
 	// keeps no more.
 	linesRest = 200 * time.Millisecond
 	maxLines  = 2000
+	// maxMarks limits the marked occurrences in a line: a single letter would have thousands.
+	maxMarks = 10
 	// logColours is the number of colours for tasks in page.css.
 	logColours = 6
 )
@@ -178,7 +180,7 @@ func searchFor(search string) func(text string) []textPart {
 	pattern := regexp.MustCompile("(?i)" + regexp.QuoteMeta(search))
 	return func(text string) (parts []textPart) {
 		from := 0
-		for _, at := range pattern.FindAllStringIndex(text, -1) {
+		for _, at := range pattern.FindAllStringIndex(text, maxMarks) {
 			parts = append(parts, textPart{text[from:at[0]], false}, textPart{text[at[0]:at[1]], true})
 			from = at[1]
 		}

@@ -27,7 +27,7 @@ func overviewView(v *visit) (string, any, error) {
 		Services: v.serviceTable(v.Services, "cpu", topRows),
 		Nodes:    v.nodeTable(v.Nodes, "cpu", topRows),
 	}
-	if len(v.Problems) > topProblems && v.Get("rows") != "all" {
+	if len(v.Problems) > topProblems && v.Get("problems") != "all" {
 		data.Problems, data.Hidden = v.Problems[:topProblems], len(v.Problems)-topProblems
 	}
 	for i := range v.Services {

@@ -14,6 +14,8 @@ import (
 const (
 	// askTime limits a call in the background.
 	askTime = 20 * time.Second
+	// maxAsking limits the calls in the background, which continue when their visitor has left.
+	maxAsking = 32
 	// forgetAfter is the age from which an answer is not shown any more.
 	forgetAfter = 30 * time.Second
 )
@@ -24,6 +26,7 @@ const (
 type recent struct {
 	mu      sync.Mutex
 	answers map[string]*recentAnswer // by procedure and request
+	asking  int
 }
 
 type recentAnswer struct {
@@ -79,10 +82,11 @@ func (r *recent) refresh(key string, fresh time.Duration, ask func() (any, error
 		a = &recentAnswer{first: make(chan struct{})}
 		r.answers[key] = a
 	}
-	if a.asking || time.Since(a.at) < fresh {
+	if a.asking || time.Since(a.at) < fresh || r.asking == maxAsking {
 		return a
 	}
 	a.asking = true
+	r.asking++
 	go func() {
 		value, err := ask()
 		r.mu.Lock()
@@ -91,6 +95,7 @@ func (r *recent) refresh(key string, fresh time.Duration, ask func() (any, error
 			close(a.first)
 		}
 		a.asking, a.at, a.value, a.err = false, time.Now(), value, err
+		r.asking--
 	}()
 	return a
 }

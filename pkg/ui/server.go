@@ -10,7 +10,8 @@
 //	server.go       addresses, headers and sessions
 //	loopback.go     sessions of `orch ui`
 //	shared.go       the page on managers, with `orch cluster update --ui`
-//	visit.go        what a view knows of the cluster; recent.go keeps slow answers
+//	limits.go       what strangers and viewers may use of a manager
+//	visit.go        what a view knows of the cluster; feed.go keeps events, recent.go slow answers
 //	actions.go      what admins can change
 package ui
 
@@ -50,7 +51,10 @@ type Server struct {
 	Name     string // of the cluster or the manager, for the page's header
 	Log      *slog.Logger
 
-	recent recent
+	connState func(net.Conn, http.ConnState) // optional
+	feed      feed
+	recent    recent
+	views     counts // by user
 }
 
 const (
@@ -62,9 +66,14 @@ const (
 
 // Serve answers browsers until ctx ends.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
+	s.feed.ctx, s.feed.client = ctx, s.Client
 	server := &http.Server{
 		Handler: s.handler(), BaseContext: func(net.Listener) context.Context { return ctx },
-		ReadTimeout: ioTime, WriteTimeout: ioTime, MaxHeaderBytes: maxRequest,
+		ReadTimeout: ioTime, WriteTimeout: ioTime, MaxHeaderBytes: maxRequest, ConnState: s.connState,
+		HTTP2: &http.HTTP2Config{
+			MaxConcurrentStreams: maxStreams, MaxReadFrameSize: maxRequest, MaxReceiveBufferPerConnection: 4 * maxRequest,
+			WriteByteTimeout: ioTime, // WriteTimeout cannot end a request while its connection is blocked
+		},
 		ErrorLog: slog.NewLogLogger(s.Log.Handler(), slog.LevelDebug), // mostly browsers that distrust the certificate
 	}
 	defer context.AfterFunc(ctx, func() { _ = server.Close() })()

@@ -88,6 +88,12 @@ func TestLines(t *testing.T) {
 	}
 }
 
+func TestMarks(t *testing.T) {
+	if parts := searchFor("x")(strings.Repeat("x", maxLine)); len(parts) != 2*maxMarks+1 || len(parts[2*maxMarks].Text) != maxLine-maxMarks {
+		t.Errorf("a line has %d parts", len(parts))
+	}
+}
+
 // A chart has a gap where nothing was measured, and no present value after its last one.
 func TestChart(t *testing.T) {
 	from := time.Date(2030, 1, 2, 3, 0, 0, 0, time.UTC)

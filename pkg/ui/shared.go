@@ -27,16 +27,16 @@ type Shared struct {
 	State    State
 	Client   *rpc.Client // of the local socket
 	Log      *slog.Logger
+
+	unknown *rpc.Limiter[api.NodeID] // see unknownCodes
 }
 
-const (
-	maxConnections = 256
-	// listenAgain is the pause after a failure, such as a port in use.
-	listenAgain = 5 * time.Second
-)
+// listenAgain is the pause after a failure, such as a port in use.
+const listenAgain = 5 * time.Second
 
 // Run follows the settings until ctx ends.
 func (s *Shared) Run(ctx context.Context) error {
+	s.unknown = rpc.NewLimiter[api.NodeID](unknownCodes, unknownCodeEvery, time.Now)
 	var failed string
 	for ctx.Err() == nil {
 		port := s.port()
@@ -95,12 +95,16 @@ func (s *Shared) serve(ctx context.Context, port uint16) error {
 	}()
 	certificates := &certificates{node: s.Node, state: s.State}
 	config := &tls.Config{GetCertificate: certificates.get, NextProtos: []string{"h2", "http/1.1"}, MinVersion: tls.VersionTLS12}
-	page := &Server{Client: s.Client, Sessions: s, Name: s.Hostname, Log: s.Log}
+	page := &Server{Client: s.Client, Sessions: s, Name: s.Hostname, Log: s.Log, connState: limitSources()}
 	return page.Serve(ctx, tls.NewListener(netutil.LimitListener(l, maxConnections), config))
 }
 
 // SignIn implements Sessions. It returns when this manager's replica has the session.
 func (s *Shared) SignIn(ctx context.Context, code string) (string, error) {
+	// A code that is unknown here may be too new for this replica.
+	if s.State.Snapshot().Cluster.UISession(code, time.Now()) == nil && !s.unknown.Allow(s.Node) {
+		return "", api.UsedUILink()
+	}
 	ctx, cancel := context.WithTimeout(ctx, ioTime/2)
 	defer cancel()
 	token, err := rpc.Call[api.UISecret, api.UISecret](ctx, s.Client, api.ProcUISignIn, &api.UISecret{Secret: code})
@@ -122,6 +126,9 @@ func (s *Shared) SignIn(ctx context.Context, code string) (string, error) {
 
 // SignOut implements Sessions.
 func (s *Shared) SignOut(ctx context.Context, token string) error {
+	if _, known := s.Visitor(token); !known {
+		return nil
+	}
 	_, err := rpc.Call[api.UISecret, api.Empty](ctx, s.Client, api.ProcUISignOut, &api.UISecret{Secret: token})
 	return err
 }

@@ -40,7 +40,7 @@ func Start(t *testing.T, netns string, hosts ...string) *Tab {
 		t.Fatalf("%v: run `make deps`", err)
 	}
 	rules := "MAP * ~NOTFOUND, EXCLUDE " + strings.Join(append(hosts, "127.0.0.1"), ", EXCLUDE ")
-	home := t.TempDir()
+	home := tempHome(t)
 	options := append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(program), chromedp.DisableGPU, chromedp.IgnoreCertErrors, chromedp.StartTimeout(patience),
 		chromedp.Flag("host-resolver-rules", rules), chromedp.Flag("no-proxy-server", true), chromedp.Flag("no-sandbox", os.Geteuid() == 0),
@@ -88,6 +88,22 @@ func Start(t *testing.T, netns string, hosts ...string) *Tab {
 	})
 	tab.Look(Wide, false)
 	return tab
+}
+
+// tempHome returns a directory for the time of the test. The browser's helpers, such as its crash
+// reporter, may still write there after it has closed. With t.TempDir that would fail the test.
+func tempHome(t *testing.T) string {
+	t.Helper()
+	home, err := os.MkdirTemp("", "orch-chromium")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		for start := time.Now(); os.RemoveAll(home) != nil && time.Since(start) < patience; {
+			time.Sleep(100 * time.Millisecond)
+		}
+	})
+	return home
 }
 
 // For returns the same tab for a subtest.

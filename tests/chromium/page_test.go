@@ -22,7 +22,8 @@ func TestLargeCluster(t *testing.T) {
 		run  func(*testing.T, *simulated, *Tab)
 	}{
 		{"first paint", testFirstPaint}, {"changes", testChanges}, {"long lists", testLongLists},
-		{"keyboard", testKeyboard}, {"texts stay text", testTexts},
+		{"keyboard", testKeyboard}, {"a new event", testNewEvent}, {"midnight", testMidnight}, {"texts stay text", testTexts},
+		{"odd states", testOddStates}, {"many problems", testManyProblems},
 	} {
 		t.Run(step.name, func(t *testing.T) { step.run(t, s, tab.For(t)) })
 	}
@@ -92,6 +93,8 @@ func testLongLists(t *testing.T, s *simulated, tab *Tab) {
 	if got := Eval[string](tab, "location.search"); got != "?q=K07_APP" || len(tab.Rows("#services", 0)) != 10 {
 		t.Errorf("%d services at %s", len(tab.Rows("#services", 0)), got)
 	}
+	tab.Type("[name=q]", "nothing\r")
+	tab.Await("#list", "No service matches")
 	tab.Open(s.address + "/services/nothing")
 	tab.Await("main", `no service is called "nothing"`)
 	tab.Open(s.address + "/services/stack03_app4?span=7d&sort=cpu")
@@ -118,6 +121,68 @@ func testKeyboard(t *testing.T, s *simulated, tab *Tab) {
 	tab.Await("h1", "Nodes")
 	if diff := cmp.Diff([]string{"n21"}, tab.Rows("#nodes", 0)); diff != "" {
 		t.Errorf("after going back (-want +got):\n%s", diff)
+	}
+}
+
+// A new event moves the others down, and the focus stays with its event.
+func testNewEvent(t *testing.T, s *simulated, tab *Tab) {
+	tab.Open(s.address + "/events?kind=node")
+	s.setState(t, 4, api.NodeDown)
+	tab.Await("#list li:first-child", "n04 down")
+	Eval[bool](tab, "document.querySelector('#list li a').focus(), true")
+	s.setState(t, 4, api.NodeReady)
+	tab.Await("#list li:first-child", "n04 ready")
+	if got := tab.Texts("li:focus-within > span"); !slices.Equal(got, []string{"n04 down"}) {
+		t.Errorf("the focus is in %q", got)
+	}
+}
+
+// On the next day times get their date, also in a view that has not changed.
+func testMidnight(t *testing.T, s *simulated, tab *Tab) {
+	tab.Open(s.address + "/events?q=n04")
+	tab.Await("#list", "n04 ready")
+	month := Eval[string](tab, `Date = class extends Date { constructor(at = Date.now() + 48 * 3600e3) { super(at); } },
+		new Date(document.querySelector('time').dateTime).toLocaleString(undefined, {month: 'short'})`)
+	tab.Await("time", month)
+}
+
+// Every view of rare objects appears.
+func testOddStates(t *testing.T, s *simulated, tab *Tab) {
+	s.commit(t, func(snap *api.Snapshot) (changes []api.Change) {
+		for _, spec := range []api.ServiceSpec{
+			{Name: "global", Mode: api.ModeGlobal}, {Name: "job", Mode: api.ModeReplicatedJob, Replicas: 2}, {Name: "global.job", Mode: api.ModeGlobalJob},
+			{Name: "run", Mode: api.ModeReplicatedJob, Replicas: 1, Task: api.TaskSpec{Attended: &api.Attended{}}},
+		} {
+			svc := &api.Service{ID: api.ServiceID("odd-" + spec.Name), Spec: spec}
+			task := &api.Task{ID: api.TaskID("of-" + spec.Name), ServiceID: svc.ID, ServiceName: spec.Name, Spec: spec.Task, Slot: min(spec.Replicas, 1), NodeID: "bare", Desired: api.DesiredRun}
+			if task.Status.State = api.TaskRunning; spec.Name == "job" {
+				task.NodeID, task.Status.State = "", api.TaskPending
+			}
+			changes = append(changes, api.Change{Service: svc}, api.Change{Task: task})
+		}
+		bare := &api.Node{ID: "bare", Hostname: "bare", Role: api.RoleWorker, State: api.NodeDown} // has never reported
+		return append(changes, api.Change{Node: bare}, api.Change{Service: snap.Services["service1"], Delete: true}, api.Change{Node: snap.Nodes[nodeID(49)], Delete: true})
+	})
+	for path, heading := range map[string]string{
+		"/services/global": "global", "/services/job": "job", "/services/global.job": "global.job", "/services/run": "run", "/nodes/bare": "bare",
+		"/tasks/of-global": "global.bare", "/tasks/of-job": "job.1", "/tasks/of-global.job": "global.job.bare", "/tasks/of-run": "run.1",
+		"/services/stack00_app1": "Not found", "/tasks/task0010": "stack00_app1.1", "/tasks/task0049": "stack00_app4.10", // of a removed service and node
+	} {
+		tab.Open(s.address + path)
+		tab.Await("h1", heading)
+	}
+}
+
+// More problems leave the other lists of the first screen short.
+func testManyProblems(t *testing.T, s *simulated, tab *Tab) {
+	for i := range 10 {
+		s.setState(t, 30+i, api.NodeDown)
+	}
+	tab.Open(s.address)
+	tab.Press("#problems .more a")
+	tab.Await("#problems", "n39 down")
+	if rows := tab.Rows("#services", 0); len(rows) != 8 {
+		t.Errorf("%d busiest services", len(rows))
 	}
 }
 

@@ -208,8 +208,10 @@ func testPageLogs(t *testing.T, v pageUser) {
 
 func testPageActions(t *testing.T, v pageUser) {
 	v.Open(v.address + "/services/shop_api")
+	chromium.Eval[bool](v.Tab, `(notice => new MutationObserver(() => notice.title += notice.textContent).observe(notice, {childList: true}))(
+		document.getElementById('notice')), true`) // a notice disappears after seconds
 	v.Type("[name=replicas]", "1\r")
-	v.Await("#notice", "scaled to 1 replica")
+	v.Await("#notice[title*='scaled to 1 replica']", "")
 	v.Await(".top .good", "1/1")
 	v.agreesOnTasks(t, "shop_api")
 	before := v.mustServe(t, "shop_api")[0]

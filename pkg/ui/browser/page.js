@@ -1,7 +1,7 @@
 // Shows the view at the browser's address and keeps it current. The server renders all views:
 // see live.go.
 
-const silence = 8000; // ms without a message after which the connection counts as lost
+const silence = 8000; // ms without data after which the connection counts as lost
 const retry = 1000; // ms
 const maxLines = 2000; // of a log
 
@@ -16,20 +16,22 @@ function request(path, options, headers) {
   return fetch(path, {...options, headers: {...headers, Authorization: `Bearer ${localStorage.token ?? ''}`}});
 }
 
-async function post(path, fields) {
+async function post(path, fields, advice) {
   try {
     return await (await request(path, {method: 'POST', body: new URLSearchParams(fields)})).json();
   } catch {
-    return {error: 'orch did not answer: check whether the change was made'};
+    return {error: `orch did not answer: ${advice}`};
   }
 }
 
-// messages yields the lines of a stream as objects.
-async function* messages(response) {
+// messages yields the lines of a stream as objects. It calls alive whenever data arrive: on a slow
+// network one line can take long.
+async function* messages(response, alive) {
   const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
   for (let rest = ''; ;) {
     const {value, done} = await reader.read();
     if (done) return;
+    alive();
     const lines = (rest + value).split('\n');
     rest = lines.pop();
     yield* lines.map(line => JSON.parse(line));
@@ -44,19 +46,23 @@ async function follow(arrive = () => {}) {
   while (!signal.aborted) {
     const attempt = new AbortController();
     signal.onabort = () => attempt.abort();
-    let watchdog = setTimeout(signal.onabort, silence);
+    let watchdog;
+    const alive = () => {
+      clearTimeout(watchdog);
+      watchdog = setTimeout(signal.onabort, silence);
+    };
+    alive();
     let why = 'orch does not answer';
     try {
       const response = await request(`/api/view${location.pathname}${location.search}`, {signal: attempt.signal}, {'Last-Line': lastLine()});
       if (response.status === 401) return showSignedOut();
       document.querySelector('#log .end')?.remove();
-      for await (const message of messages(response)) {
+      for await (const message of messages(response, alive)) {
+        if (signal.aborted) return;
         if (message.error) {
           why = message.error;
           break;
         }
-        clearTimeout(watchdog);
-        watchdog = setTimeout(signal.onabort, silence);
         show(message, arrive);
         arrive = null;
         if (document.hidden || !isLive()) return;
@@ -82,7 +88,10 @@ const isLive = () => live.getAttribute('aria-pressed') === 'true';
 // The document
 
 function show(message, arrive) {
+  const before = heard;
   heard = new Date();
+  if (before?.toDateString() !== heard.toDateString()) writeTimes(view); // yesterday's times get their date
+  refusal = '';
   setText(lost, '');
   if (message.header) patch(summary, parse(message.header));
   if (message.view) {
@@ -106,17 +115,22 @@ function setText(element, text) {
   if (element.textContent !== text) element.textContent = text;
 }
 
-// parse returns the nodes of rendered HTML, with its times in the browser's zone.
+// parse returns the nodes of rendered HTML.
 function parse(html) {
   const template = document.createElement('template');
   template.innerHTML = html;
+  writeTimes(template.content);
+  return template.content;
+}
+
+// writeTimes fills in the text of times, in the browser's zone.
+function writeTimes(parent) {
   const today = new Date().toDateString();
-  for (const time of template.content.querySelectorAll('time')) {
+  for (const time of parent.querySelectorAll('time')) {
     const at = new Date(time.dateTime);
     time.textContent = (at.toDateString() === today ? clock : calendar).format(at);
     time.title = exact.format(at);
   }
-  return template.content;
 }
 
 const clock = new Intl.DateTimeFormat(undefined, {timeStyle: 'medium', hourCycle: 'h23'});
@@ -124,9 +138,9 @@ const calendar = new Intl.DateTimeFormat(undefined, {month: 'short', day: 'numer
 const exact = new Intl.DateTimeFormat(undefined, {dateStyle: 'medium', timeStyle: 'long'});
 
 // patch makes the children of an element equal to those of another. It keeps the nodes that stay, and
-// with them the focus, the selection and what was typed. Nodes with an ID are matched by it.
+// with them the focus, the selection and what was typed. Nodes are matched by their id or data-key.
 function patch(element, wanted) {
-  const key = node => node.nodeName + (node.getAttribute?.('id') ?? '');
+  const key = node => node.nodeName + (node.getAttribute?.('id') ?? node.dataset?.key ?? '');
   const unused = new Map();
   for (const node of element.childNodes) unused.get(key(node))?.push(node) ?? unused.set(key(node), [node]);
   const nodes = [...wanted.childNodes].map(next => {
@@ -177,7 +191,7 @@ async function open() {
   const code = new URLSearchParams(location.hash.slice(1)).get('code');
   if (code) {
     history.replaceState(null, '', location.pathname + location.search);
-    const {token, error} = await post('/api/sign-in', {code});
+    const {token, error} = await post('/api/sign-in', {code}, 'open the link again');
     if (token) localStorage.token = token;
     refusal = error ?? '';
   }
@@ -200,9 +214,13 @@ function go(address) {
 
 function setLive(on, arrive) {
   live.setAttribute('aria-pressed', on);
-  if (on) follow(arrive);
-  else following.abort();
+  if (on) return follow(arrive);
+  following.abort();
+  setText(lost, ''); // nothing tries again
 }
+
+// resume connects again, unless the page is paused.
+const resume = () => isLive() && follow();
 
 document.addEventListener('click', async event => {
   const a = event.target.closest('a');
@@ -215,7 +233,7 @@ document.addEventListener('click', async event => {
   } else if (event.target === live) {
     setLive(!isLive());
   } else if (event.target.id === 'sign-out') {
-    tell(await post('/api/sign-out'));
+    tell(await post('/api/sign-out', {}, 'only this browser has forgotten the session'));
     localStorage.removeItem('token');
     open();
   }
@@ -227,12 +245,16 @@ document.addEventListener('submit', async event => {
   const fields = [...new FormData(form)].filter(([, value]) => value !== '');
   if (form.method === 'get') return go(fields.length ? `?${new URLSearchParams(fields)}` : location.pathname);
   const question = Number(form.elements.replicas?.value) > 0 ? '' : form.dataset.confirm;
-  if (question && !confirm(question)) return;
-  tell(await post(form.action, fields));
+  if (question) {
+    const confirmed = confirm(question);
+    resume(); // scripts stand still during a question, and the watchdog would take that for silence
+    if (!confirmed) return;
+  }
+  tell(await post(form.action, fields, 'check whether the change was made'));
   form.reset();
 });
 
-document.addEventListener('visibilitychange', () => document.hidden || !isLive() || follow());
-addEventListener('storage', () => isLive() && follow()); // another tab has signed in or out
+document.addEventListener('visibilitychange', () => document.hidden || resume());
+addEventListener('storage', resume); // another tab has signed in or out
 addEventListener('popstate', open);
 open();
