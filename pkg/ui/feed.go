@@ -60,7 +60,7 @@ func (f *feed) latest(ctx context.Context) ([]api.ClusterEvent, <-chan struct{},
 }
 
 func (f *feed) start() *feedRun {
-	ctx, cancel := context.WithCancel(rpc.WithRead(f.ctx, api.ReadStale))
+	ctx, cancel := context.WithCancel(f.ctx)
 	run := &feedRun{idle: time.AfterFunc(feedIdle, cancel), changed: make(chan struct{})}
 	add := func(events []api.ClusterEvent, err error) {
 		f.mu.Lock()
@@ -75,10 +75,17 @@ func (f *feed) start() *feedRun {
 	}
 	go func() {
 		defer cancel()
-		err := rpc.Stream(ctx, f.client, api.ProcEvents, &api.EventsRequest{Since: time.Now().Add(-api.MaxHistory)}, func(m *api.Events) error {
-			add(m.Events, nil)
-			return nil
-		})
+		follow := func(read api.Read) error {
+			req := &api.EventsRequest{Since: time.Now().Add(-api.MaxHistory)}
+			return rpc.Stream(rpc.WithRead(ctx, read), f.client, api.ProcEvents, req, func(m *api.Events) error {
+				add(m.Events, nil)
+				return nil
+			})
+		}
+		err := follow(api.ReadStale)
+		if api.CodeOf(err) == api.CodeInvalid { // managers of older versions leave events to the leader
+			err = follow(api.ReadLeased)
+		}
 		add(nil, cmp.Or(err, errors.New("the manager has ended the stream of events")))
 	}()
 	return run
