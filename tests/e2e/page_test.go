@@ -283,8 +283,10 @@ func testPageLostNodes(t *testing.T, v pageUser) {
 		t.Fatal(err)
 	}
 	v.Await("#lost", "No connection")
-	if err := v.Start(t.Context(), "n1"); err != nil {
-		t.Fatal(err)
+	for _, node := range []string{"n1", "n2"} { // a restarted manager has no state until there is a leader
+		if err := v.Start(t.Context(), node); err != nil {
+			t.Fatal(err)
+		}
 	}
 	v.Await("#lost:empty", "")
 }
