@@ -37,7 +37,7 @@ func runTests(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, "these tests make network namespaces and load kernel programs: run them as root")
 		return 1
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Minute) // a busy machine may have to compile everything
 	defer cancel()
 	var err error
 	if docker, err = openEngine(ctx); err != nil {

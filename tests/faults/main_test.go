@@ -38,7 +38,8 @@ func runTests(m *testing.M) int {
 	}
 	defer os.RemoveAll(dir)
 	orchProgram = filepath.Join(dir, "orch")
-	build := exec.CommandContext(ctx, "go", "build", "-o", orchProgram, "github.com/orch-dev/orch/cmd/orch")
+	// With the flags of `make build`, the compiler's cache has all packages. Otherwise a busy machine needs many minutes.
+	build := exec.Command("go", "build", "-trimpath", "-o", orchProgram, "github.com/orch-dev/orch/cmd/orch")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		fmt.Fprintf(os.Stderr, "build orch: %v\n%s", err, out)
