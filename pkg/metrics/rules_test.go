@@ -237,6 +237,7 @@ func TestRules(t *testing.T) {
 	}
 	for _, f := range faults {
 		t.Run(f.name, func(t *testing.T) {
+			t.Parallel()
 			interval := "1m"
 			if f.days > 0 {
 				interval = "30m"
