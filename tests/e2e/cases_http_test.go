@@ -46,6 +46,13 @@ func testFrontDoor(t *testing.T, d *desk) {
 	}
 	before := taskIDs(d.mustServe(t, "shop_web"))
 	d.do(t, nil, "service", "update", "--force", "shop_web")
+	await(t, patience, "top counts the requests", func() error {
+		rows, err := d.top(t.Context(), "n1")
+		if err == nil && rows["shop_web"].Requests == 0 {
+			err = fmt.Errorf("%+v", rows["shop_web"])
+		}
+		return err
+	})
 	close(stop)
 	sending.Wait()
 	if after := taskIDs(d.mustServe(t, "shop_web")); after[0] == before[0] {

@@ -110,6 +110,13 @@ func (c *cluster) hungEngine(t *testing.T, second *ownEngine) {
 	if after := c.mustServe(t, "built_web"); !cmp.Equal(taskIDs(before), taskIDs(after)) {
 		t.Errorf("%v serve, and before the engine hung %v did", taskIDs(after), taskIDs(before))
 	}
+	await(t, patience, "both tasks have figures", func() error {
+		rows, err := c.top(t.Context(), "n1", "built_web")
+		if err == nil && (rows["built_web.1"].Memory == 0 || rows["built_web.2"].Memory == 0) {
+			err = fmt.Errorf("%+v", rows)
+		}
+		return err
+	})
 	c.run(t, "n1", "node", "drain", "n2")
 	if on := nodesOf(c.mustServe(t, "built_web")); !slices.Equal(on, []string{"n1"}) {
 		t.Errorf("the tasks are on %v after the drain", on)
