@@ -15,6 +15,7 @@ import (
 	buildcache "github.com/moby/moby/api/types/build"
 	"github.com/moby/moby/client"
 
+	"github.com/orch-dev/orch/pkg/doctor"
 	"github.com/orch-dev/orch/pkg/lab"
 )
 
@@ -100,6 +101,7 @@ func (c *cluster) hungEngine(t *testing.T, second *ownEngine) {
 	t.Helper()
 	before := c.mustServe(t, "built_web")
 	wake := second.hang(t)
+	c.awaitFaults(t, "n1", "engine", "", finding{"n2", doctor.Fail, "the Docker Engine hangs", "`systemctl restart docker` on n2", "the-docker-engine-does-not-answer"})
 	await(t, patience, "the node says that its engine does not answer", func() error {
 		if out := c.run(t, "n1", "node", "ls"); !strings.Contains(out, "does not answer") {
 			return errors.New(out)

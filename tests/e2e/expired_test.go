@@ -11,16 +11,19 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/doctor"
 	"github.com/orch-dev/orch/pkg/lab"
 )
 
 // A worker whose certificate expired while it was off is refused and says why. It rejoins
 // as a new node as described in the docs. The test takes as long as the shortest
-// certificate life. The rest of the cluster renews its certificates meanwhile.
+// certificate life. The rest of the cluster renews its certificates meanwhile. Before
+// that, a host name has an expired certificate.
 func TestExpired(t *testing.T) {
 	t.Parallel()
 	const node = "n2"
 	c := newCluster(t, lab.Options{Nodes: 2, Managers: 1, Datapath: lab.DatapathTC})
+	c.expiredHostName(t)
 	c.secret(t, "token", "planted-"+rand(t))
 	c.deploy(t, steady, "v1")
 	c.run(t, "n1", "cluster", "update", "--certificate-life", api.MinCertificateLife.String())
@@ -60,6 +63,9 @@ func TestExpired(t *testing.T) {
 		return errors.New("nothing of it is in its log")
 	})
 	c.saysWhy(t, node, "this node's certificate expired on "+ends.Local().Format("2006-01-02 at 15:04"), []string{"info"}, []string{"doctor", "--all=false"})
+	const see = "a-node-is-refused"
+	c.awaitFaults(t, node, "membership", "", finding{node, doctor.Fail, "this node's certificate expired on", "`orch node rm " + node + "`", see})
+	c.awaitFaults(t, "n1", "node", "", finding{node, doctor.Fail, "its certificate expired on", "`orch node rm --await-volumes " + node + "`", see})
 	state := func() (string, error) {
 		nodes, err := c.nodes(t.Context(), "n1")
 		at := slices.IndexFunc(nodes, func(n api.NodeEntry) bool { return n.Hostname == node })
