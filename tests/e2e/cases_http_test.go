@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -29,6 +30,8 @@ func testFrontDoor(t *testing.T, d *desk) {
 			t.Errorf("through %s: %v", node, err)
 		}
 	}
+
+	d.checkFrontDoors(t, visitors)
 
 	stop := make(chan struct{})
 	var sending sync.WaitGroup
@@ -76,6 +79,41 @@ func testFrontDoor(t *testing.T, d *desk) {
 		}
 		return err
 	})
+}
+
+// checkFrontDoors checks what takes a whole cluster: the list of names, passwords from a secret, the access
+// log, and the user of the front doors.
+func (d *desk) checkFrontDoors(t *testing.T, visitors []*visitor) {
+	t.Helper()
+	d.do(t, []string{"shop.example.com", "/staff", "shop_web"}, "http", "ls")
+	for _, v := range visitors {
+		for user, want := range map[string]int{"ada:secret": http.StatusOK, "ada:wrong": http.StatusUnauthorized} {
+			await(t, patience, user+" logs in at "+v.addr, func() error {
+				res, err := v.Get("http://" + user + "@shop.example.com/staff/whoami")
+				if err != nil {
+					return err
+				}
+				defer res.Body.Close()
+				if res.StatusCode != want {
+					return errors.New(res.Status)
+				}
+				return nil
+			})
+		}
+	}
+	await(t, patience, "the access log has a request through each node", func() error {
+		log, err := d.try(t, "service", "logs", "--access", "shop_web")
+		if err != nil || strings.Count(log, `"POST /repeat HTTP/1.1" 200`) != len(visitors) {
+			return errors.Join(err, errors.New(log))
+		}
+		return nil
+	})
+	for _, task := range d.mustServe(t, api.DoorServiceName) {
+		status, err := os.ReadFile(inside(t, d.cluster, task, "/proc/1/status"))
+		if err != nil || !strings.Contains(string(status), "\nUid:\t65534\t65534\t") {
+			t.Errorf("the front door on %s does not run as nobody: %v\n%s", task.NodeName, err, status)
+		}
+	}
 }
 
 // visitor sends requests from outside the cluster, over connections that stay open.
