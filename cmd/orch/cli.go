@@ -104,12 +104,12 @@ func (c *cli) remote() (bool, error) {
 	return c.opened != nil, err
 }
 
-// close renews the context's certificate if that is due.
+// close renews the context's certificate if that is due, also after a command that ends by an interrupt.
 func (c *cli) close(ctx context.Context, errOut io.Writer) {
 	if c.opened == nil {
 		return
 	}
-	if err := c.opened.renew(ctx); err != nil {
+	if err := c.opened.renew(context.WithoutCancel(ctx)); err != nil {
 		fmt.Fprintln(errOut, "orch: warning:", err)
 	}
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -104,9 +103,7 @@ func serveUI(cmd *cobra.Command, c *cli, port *uint16, open bool) error {
 		openBrowser(address+session.OpenCode, cmd.ErrOrStderr())
 	}
 	page := &ui.Server{Client: client, Sessions: session, Name: cmp.Or(name, "orch"), Log: slog.New(slog.DiscardHandler)}
-	ctx := cmd.Context()
-	cmd.SetContext(context.WithoutCancel(ctx)) // cli.close renews the user's certificate after the interrupt
-	return page.Serve(ctx, l)
+	return page.Serve(cmd.Context(), l)
 }
 
 // openBrowser starts the user's browser, if the machine has a desktop or BROWSER names a program.
