@@ -25,14 +25,22 @@ type DiskUsage struct {
 	Free int64  `json:"free"` // bytes that a process without root can still write
 }
 
-// UsedShare returns the used share of the fullest disk, 0 to 1.
-func UsedShare(disks []DiskUsage) (share float64) {
+// Used returns the used share, 0 to 1.
+func (d DiskUsage) Used() float64 {
+	if d.Size <= 0 {
+		return 0
+	}
+	return min(1-float64(d.Free)/float64(d.Size), 1)
+}
+
+// FullestDisk returns the disk with the largest used share.
+func FullestDisk(disks []DiskUsage) (fullest DiskUsage) {
 	for _, d := range disks {
-		if d.Size > 0 {
-			share = max(share, min(1-float64(d.Free)/float64(d.Size), 1))
+		if d.Used() >= fullest.Used() {
+			fullest = d
 		}
 	}
-	return share
+	return fullest
 }
 
 // UsageRequest asks for the present load of the cluster. Nodes and services are always included.

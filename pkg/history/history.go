@@ -52,7 +52,7 @@ func (s *Store) Add(at time.Time, u *api.ClusterUsage) error {
 	sample := make(map[key]sums, len(u.Nodes)+len(u.Services))
 	for _, n := range u.Nodes {
 		if n.Error == "" {
-			sample[key{api.KindNode, n.Name}] = sumsOf(api.Point{Usage: n.Usage, Disk: api.UsedShare(n.Disks), Tasks: float64(n.Tasks)})
+			sample[key{api.KindNode, n.Name}] = sumsOf(api.Point{Usage: n.Usage, Disk: api.FullestDisk(n.Disks).Used(), Tasks: float64(n.Tasks)})
 		}
 	}
 	for _, svc := range u.Services {

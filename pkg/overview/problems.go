@@ -67,21 +67,11 @@ func nodeProblem(n *api.NodeEntry, usage *api.ClusterUsage) (state, why string) 
 		return "", ""
 	}
 	for _, u := range usage.Nodes {
-		if disk, used := FullestDisk(u.Disks); u.ID == n.ID && used >= fullDisk {
-			return fmt.Sprintf("disk %.0f%%", 100*used), fmt.Sprintf("%s has %s free", disk.Path, Bytes(disk.Free))
+		if disk := api.FullestDisk(u.Disks); u.ID == n.ID && disk.Used() >= fullDisk {
+			return fmt.Sprintf("disk %.0f%%", 100*disk.Used()), fmt.Sprintf("%s has %s free", disk.Path, Bytes(disk.Free))
 		}
 	}
 	return "", ""
-}
-
-// FullestDisk returns the disk with the largest used share, and that share from 0 to 1.
-func FullestDisk(disks []api.DiskUsage) (fullest api.DiskUsage, used float64) {
-	for _, d := range disks {
-		if share := 1 - float64(d.Free)/float64(max(d.Size, 1)); d.Size > 0 && share >= used {
-			fullest, used = d, share
-		}
-	}
-	return fullest, used
 }
 
 // serviceProblem says what is wrong with a service, given the last failure of one of its tasks.

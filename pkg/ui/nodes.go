@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
 )
 
 // nodeRow is a node with its state and load.
@@ -31,7 +30,7 @@ func (v *visit) nodeRow(n *api.NodeEntry) *nodeRow {
 	}
 	if u := find(v.Usage.Nodes, func(u *api.NodeUsage) bool { return u.ID == n.ID }); u != nil && u.Error == "" && n.State == api.NodeReady {
 		row.Load, row.CPU, row.Memory = u, u.CPU/float64(max(1, u.CPUs)), float64(u.Memory)/float64(max(1, u.MemoryTotal))
-		_, row.Disk = overview.FullestDisk(u.Disks)
+		row.Disk = api.FullestDisk(u.Disks).Used()
 	}
 	return row
 }
