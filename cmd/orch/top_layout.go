@@ -141,7 +141,9 @@ var (
 		{heading: "CPU", cell: func(r *topRow) string { return usedPercent(r.CPU, float64(r.CPUs)) }},
 		{heading: "MEMORY", cell: memoryColumn.cell, squeeze: squeeze{leave: 5}},
 		{heading: "MEM", cell: memoryShare},
-		{heading: "DISK", cell: func(r *topRow) string { return usedPercent(api.FullestDisk(r.Disks).Used(), float64(min(len(r.Disks), 1))) }},
+		{heading: "DISK", cell: func(r *topRow) string {
+			return usedPercent(api.FullestDisk(r.Disks).Used(), float64(min(len(r.Disks), 1)))
+		}},
 		openColumn, openedColumn, noteColumn,
 	}
 	serviceColumns = []topColumn{
