@@ -125,8 +125,8 @@ func (m *Manager) forgetAccount(ctx context.Context) {
 // requestTimeout limits each request to the authority.
 const requestTimeout = 30 * time.Second
 
-// client returns a client for the authority at a directory URL. Roots are whom it trusts there (PEM); nil:
-// the system's authorities.
+// client returns a client for the authority at a directory URL. roots has the trusted CA certificates
+// (PEM); nil selects the system's.
 func (m *Manager) client(directory string, roots []byte) (*acme.Client, error) {
 	transport := http.DefaultTransport.(*http.Transport).Clone()
 	if len(roots) > 0 {

@@ -84,7 +84,7 @@ const (
 	limited = time.Minute
 )
 
-// Run gets certificates until ctx ends, which is when this manager leads no more.
+// Run gets certificates until ctx ends. The context ends when this manager loses leadership.
 func (m *Manager) Run(ctx context.Context) {
 	var jobs sync.WaitGroup
 	defer jobs.Wait()

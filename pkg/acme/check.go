@@ -30,7 +30,7 @@ const (
 	maxAddrs = 4
 )
 
-// prepare makes sure that the authority will find what it looks for. Each failed order counts against the
+// prepare makes sure that the authority's validation can succeed. Each failed order counts against the
 // authority's limits.
 func (m *Manager) prepare(ctx context.Context, job *certs.Job) error {
 	if certs.IsWildcard(job.Host) {
@@ -60,8 +60,8 @@ func (m *Manager) awaitAck(ctx context.Context, index api.Index) {
 	}
 }
 
-// check asks the name's addresses for what the authority will ask for. It returns what is wrong, or "".
-// Addresses that this node cannot reach may be reachable from outside, unless they are a node's own.
+// check tries an HTTP-01 challenge at the name's addresses. It returns the problem, or "". Only a node's
+// address must answer: other addresses may be reachable from outside alone.
 func (m *Manager) check(ctx context.Context, snap *api.Snapshot, host string) string {
 	lookup, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
@@ -101,8 +101,8 @@ func (m *Manager) check(ctx context.Context, snap *api.Snapshot, host string) st
 	return silent
 }
 
-// ask returns how an address answers instead of the front door, or "". An error means that there is no
-// answer.
+// ask sends a test challenge to an address. It returns "" if the front door answers, and otherwise
+// describes the answer. An error means that there is no answer.
 func (m *Manager) ask(ctx context.Context, host string, addr netip.Addr, thumbprint string) (found string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
@@ -152,8 +152,8 @@ func (m *Manager) ask(ctx context.Context, host string, addr netip.Addr, thumbpr
 	return res.Status, nil
 }
 
-// resolver returns the system's resolver, or one that asks the first name server of another file than
-// /etc/resolv.conf.
+// resolver returns a resolver that asks the first name server in file. For /etc/resolv.conf, or an
+// unusable file, it returns the system's resolver.
 func resolver(file string) *net.Resolver {
 	if file == "/etc/resolv.conf" {
 		return net.DefaultResolver

@@ -43,7 +43,7 @@ func provider[C any, P challenge.Provider](defaults func() *C, create func(*C) (
 	}
 }
 
-// providers has those of api.DNSProviders.
+// providers has a maker for each name in api.DNSProviders.
 var providers = map[string]maker{
 	"cloudflare":   provider(cloudflare.NewDefaultConfig, cloudflare.NewDNSProviderConfig),
 	"desec":        provider(desec.NewDefaultConfig, desec.NewDNSProviderConfig),

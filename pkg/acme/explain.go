@@ -90,7 +90,7 @@ func problemOf(err error) *acme.Problem {
 	return pointer
 }
 
-// passes reports whether the same order may succeed later.
+// passes reports whether a failure is temporary: the same order may succeed later.
 func passes(p *acme.Problem) bool {
 	switch p.Type {
 	case acme.ProblemTypeRateLimited, acme.ProblemTypeServerInternal, acme.ProblemTypeBadNonce:

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// askInterval is the interval at which the authority is asked when to renew (RFC 9773, 4.3). It may
-	// say so early, for instance before it revokes certificates.
+	// askInterval is the interval at which the authority is asked when to renew (RFC 9773, 4.3). The
+	// authority may ask for an early renewal, for instance before it revokes certificates.
 	askInterval = 6 * time.Hour
 	// askPause is the time between two such questions.
 	askPause = 100 * time.Millisecond
@@ -39,7 +39,8 @@ func (m *Manager) followRenewals(ctx context.Context) {
 	}
 }
 
-// askRenewal asks for a certificate's renewal time, and stores it if the present one is not possible.
+// askRenewal asks the authority when to renew a certificate. It replaces the stored time if that is
+// outside the authority's window.
 func (m *Manager) askRenewal(ctx context.Context, name certs.Name, state *api.CertificateState) {
 	client, _, err := m.login(ctx)
 	leaf := leafOf(state.PEM)

@@ -11,7 +11,15 @@
 //	report.go       the managers get each new status; pkg/network says how other nodes learn of it
 //	stop.go         the end: on request, by itself, or because the task is unhealthy
 //
-// network.go applies the view to the data plane, which start.go waits for.
+// network.go applies the view to the data plane, which start.go waits for. The other files:
+//
+//	config.go                 the interfaces to the rest of the node
+//	managers.go, failover.go  call the managers, and switch to another one after a failure
+//	images.go                 pulls a task's image, or copies it from another node
+//	singleton.go              stops singletons before the node's lease ends
+//	doors.go                  sends plans and secrets to the node's front doors (pkg/door)
+//	serve.go, serve_*.go      answer calls to this node: logs, attach, images, network diagnosis
+//	wait.go                   helpers for goroutines that wait for each other
 //
 // The agent keeps no state of its own: after a restart it adopts the containers and
 // interfaces that it finds.

@@ -163,8 +163,9 @@ func (a *Agent) setLink(id api.TaskID, ifindex int) {
 // settleLimit bounds the wait of settle, because the kernel may reject the network.
 const settleLimit = 2 * time.Second
 
-// settle waits until the data plane and the front doors have the present view. Before a task stops, this node must
-// have ceased to send it clients, which it may have done while its daemon was down.
+// settle waits until the data plane and the front doors have the current view. This node must stop
+// sending clients to a task before the task stops. After a restart of the daemon, the kernel may
+// still have an old plan with the task as a backend.
 func (a *Agent) settle(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, settleLimit)
 	defer cancel()

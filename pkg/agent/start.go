@@ -67,8 +67,8 @@ func (r *taskRunner) start(ctx context.Context, t *api.Task) error {
 	return nil
 }
 
-// lostGround reports whether a start failed because the image or the sandbox vanished during
-// it: somebody ran `docker image prune`, or stopped the engine.
+// lostGround reports whether the image or the sandbox vanished during a failed start, for instance
+// because somebody ran `docker image prune`, or stopped the engine.
 func (r *taskRunner) lostGround(ctx context.Context, failure error) bool {
 	state, err := r.agent.Runtime.Task(ctx, r.id)
 	return errors.Is(failure, api.ErrImageNotHere) || err != nil || !state.SandboxRunning

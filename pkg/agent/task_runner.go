@@ -12,7 +12,7 @@ import (
 type desired struct {
 	known bool      // false until the view has answered
 	task  *api.Task // with its placeholders filled in; nil unless the task is on this node
-	// task was made from these.
+	// stored is the task as the view has it. Its placeholders are filled in from node.
 	stored *api.Task
 	node   *api.Node
 }

@@ -4,7 +4,7 @@ package api
 //
 //  1. Add a row below. Add its request and its response to this package, most of them to calls.go.
 //  2. Register the method that answers with rpc.Handle: in pkg/control/server.go if managers answer,
-//     in pkg/node/serve.go or pkg/agent/serve.go if nodes do.
+//     in pkg/node/serve.go or pkg/agent/serve*.go if nodes do.
 //  3. Run the tests of pkg/api, pkg/control and pkg/node, which check every row. A stream also needs
 //     a case in answerOf (control/nodeview_test.go).
 

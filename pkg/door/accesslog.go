@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// accessDelay is how long a line may wait for others, and accessBatch how many bytes.
+	// accessDelay and accessBatch limit the buffering of lines: in time, and in bytes.
 	accessDelay = time.Second
 	accessBatch = 64 << 10
 	// accessPending limits the bytes that wait for a slow reader. Further lines are dropped.
@@ -37,7 +37,7 @@ type accessLog struct {
 	full    bool        // the timer has been told not to wait
 
 	writing chan struct{} // full while a goroutine writes
-	written []byte        // its lines: their memory is used again
+	written []byte        // the last batch of lines; its buffer is reused
 }
 
 func newAccessLog(out io.Writer, log *slog.Logger) *accessLog {

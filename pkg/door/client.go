@@ -48,7 +48,8 @@ func (t *table) trusts(addr netip.Addr) bool {
 	return slices.ContainsFunc(t.trusted, func(p netip.Prefix) bool { return p.Contains(addr) })
 }
 
-// lastUntrusted follows X-Forwarded-For backwards from a trusted proxy to the first address that is none.
+// lastUntrusted returns the last address in X-Forwarded-For that is not a trusted proxy. If all are
+// trusted, or one is invalid, it returns the last trusted address that it has reached.
 func (t *table) lastUntrusted(proxy netip.Addr, forwardedFor []string) netip.Addr {
 	hops := strings.Split(strings.Join(forwardedFor, ","), ",")
 	for _, hop := range slices.Backward(hops) {

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// tuneCollector makes the process collect garbage after a fifth of its memory instead of all of it, but not
-// before 13 MB. That saves memory with thousands of connections, and CPU time with few.
+// tuneCollector starts a garbage collection when the heap has grown by 20% instead of 100%, and by at
+// least 13 MB. That saves memory with thousands of connections, and CPU time with few.
 var tuneCollector = sync.OnceValue(func() []byte {
 	debug.SetGCPercent(20)
 	return newBallast()
@@ -18,8 +18,8 @@ var tuneCollector = sync.OnceValue(func() []byte {
 
 const ballastSize = 64 << 20
 
-// newBallast returns memory that has no pages: only the collector counts it. Go writes zeros into all of it if
-// any part was in use before, so the pages are given back.
+// newBallast returns an allocation that the collector counts, but that uses no physical memory. Go may
+// have zeroed the allocation, so newBallast returns its pages to the kernel.
 func newBallast() []byte {
 	ballast := make([]byte, ballastSize)
 	_ = unix.Madvise(wholePages(ballast), unix.MADV_DONTNEED) // a failure only costs memory

@@ -12,7 +12,7 @@ import (
 func (d *Door) enter(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		endToEnd(r.Header)
-		delete(r.Header, "Host") // of HTTP/2 and 3, besides :authority: setRequestHeaders would believe it
+		delete(r.Header, "Host") // HTTP/2 and 3 allow it besides :authority; setRequestHeaders would use it
 		d.table.Load().identify(r)
 		d.announce(w, r)
 		if r.ProtoMajor == 1 && r.ContentLength != 0 {
@@ -45,8 +45,8 @@ func (d *Door) announce(w http.ResponseWriter, r *http.Request) {
 	if d.cfg.QUIC != nil && r.TLS != nil && r.ProtoMajor < 3 {
 		w.Header().Set("Alt-Svc", `h3=":443"; ma=86400`)
 	}
-	// RFC 9112 6.1: the connection must end after a request with Content-Length and Transfer-Encoding.
-	// net/http hides the former. So it ends after each request with the latter.
+	// RFC 9112 6.1: the connection must close after a request with both Content-Length and
+	// Transfer-Encoding. net/http hides Content-Length then, so Transfer-Encoding alone closes it.
 	smuggling := r.ProtoMajor == 1 && len(r.TransferEncoding) > 0
 	if smuggling || d.stopping.Load() && r.ProtoMajor < 3 && r.Header.Get("Upgrade") == "" {
 		w.Header().Set("Connection", "close")

@@ -12,9 +12,10 @@ import (
 )
 
 const (
-	// authTimeout limits the answer of a server that decides on requests, as Traefik does.
+	// authTimeout limits the wait for the authentication server. Traefik has the same limit.
 	authTimeout = 30 * time.Second
-	// loopHeader (RFC 8586) tells a front door that the server's own requests need an answer of the server.
+	// loopHeader (RFC 8586) marks requests to the authentication server. It reveals a loop: the
+	// server's own route needs authentication too.
 	loopHeader, loopValue = "Cdn-Loop", "orch-http"
 )
 
@@ -32,8 +33,8 @@ func newAuthClient() *http.Client {
 	}
 }
 
-// askFirst forwards only requests that a server accepts. It gets the headers that Traefik's ForwardAuth and
-// Caddy's forward_auth send.
+// askFirst forwards only requests that the route's authentication server accepts. The server gets the
+// headers that Traefik's ForwardAuth and Caddy's forward_auth send.
 func (d *Door) askFirst(r *api.DoorRoute, next http.Handler) http.Handler {
 	service, server := r.Service, *r.ForwardAuth
 	client, silent := newAuthClient(), &fault{}

@@ -9,10 +9,10 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// wrap adds what a route asks for around the handler that forwards its requests. A route without such wishes
-// costs nothing.
+// wrap adds a route's middleware around the handler that forwards its requests. A route without
+// middleware costs nothing.
 func (d *Door) wrap(r *api.DoorRoute, next http.Handler) http.Handler {
-	// The last one sees a request first.
+	// The middleware that is added last sees a request first.
 	if len(r.RequestHeaders) > 0 {
 		next = setRequestHeaders(newHeaders(r.RequestHeaders), next)
 	}

@@ -48,8 +48,8 @@ func removeAlike(from http.Header, name string) {
 	}
 }
 
-// endToEnd removes the headers that Connection names (RFC 9110 7.6.1), and leaves only a wish for an upgrade
-// there. Later, a client could remove headers that the front door has set.
+// endToEnd removes the headers that Connection names (RFC 9110 7.6.1), and keeps only Upgrade in
+// Connection. It must run first: otherwise a client could remove headers that the front door has set.
 func endToEnd(h http.Header) {
 	lines := h["Connection"]
 	if len(lines) == 0 || len(lines) == 1 && (lines[0] == "keep-alive" || lines[0] == "close" || lines[0] == "Upgrade") {

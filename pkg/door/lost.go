@@ -8,15 +8,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// silence is how long a target without new requests may leave packets unanswered. Nobody resets the
-// connections to a lost node: by default the kernel waits for minutes. Only such targets have this limit,
-// because it also ends an upload that a task stops reading for so long.
+// silence is how long a draining target may leave packets unanswered. Connections to a lost node get
+// no reset, and by default the kernel waits for minutes. Other targets have no such limit, because it
+// also aborts an upload when the task stops reading for that long.
 const silence = 20 * time.Second
 
 // taskConn has all methods of a TCP connection, because net/http uses more than those of net.Conn.
 type taskConn struct {
 	*net.TCPConn
-	forget func() bool // that the connection waits for its target to drain
+	forget func() bool // cancels the callback that watch has registered
 }
 
 func (c *taskConn) Close() error {
@@ -24,12 +24,14 @@ func (c *taskConn) Close() error {
 	return c.TCPConn.Close()
 }
 
-// watch makes requests fail on a connection to a lost node.
+// watch applies the silence limit to a connection once its target drains. Requests to a lost node
+// then fail.
 func (t *target) watch(conn *net.TCPConn) net.Conn {
 	return &taskConn{conn, context.AfterFunc(t.draining, func() { limitSilence(conn, t.silence) })}
 }
 
-// limitSilence fails only if the connection has ended.
+// limitSilence makes a connection time out when the peer is silent for limit. It ignores errors: they
+// occur only on a closed connection.
 func limitSilence(conn *net.TCPConn, limit time.Duration) {
 	probe := max(time.Second, limit/4)
 	_ = conn.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: probe, Interval: probe, Count: 4})

@@ -13,7 +13,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// poolKey has what makes routes of a service need other connections to its tasks.
+// poolKey identifies a pool. Routes with the same key share their connections to the tasks.
 type poolKey struct {
 	service       string
 	port          uint16
@@ -78,16 +78,16 @@ var errNoTask = errors.New("no task is ready")
 const (
 	// maxWaiting is how many requests may wait for a task of a service.
 	maxWaiting = 1000
-	// retryRefused is when waiting requests try tasks again that refused a connection. A task without a
-	// health check counts as ready before it listens.
+	// retryRefused is the delay before a waiting request retries a task that refused a connection. A
+	// task without a health check may count as ready before it listens.
 	retryRefused = 250 * time.Millisecond
 	// gap is how long requests wait for a task of a service that is not being updated. Between two changes of
 	// the state, the next task may not count as ready yet.
 	gap = time.Second
 )
 
-// acquire gives a call a target. Without a task it waits: up to the limit for all of the call's attempts if the
-// service is being updated, else for a moment.
+// acquire gives a call a target, and waits if no task is available. All attempts of a call together
+// wait at most limit during an update of the service, and otherwise at most gap.
 func (p *pool) acquire(ctx context.Context, c *call, limit time.Duration) error {
 	for {
 		m := p.members.Load()
@@ -116,7 +116,7 @@ func (p *pool) acquire(ctx context.Context, c *call, limit time.Duration) error 
 	}
 }
 
-// wait returns nil when it is worth to look for a task again.
+// wait blocks until the members change or a retry is due. It fails if too many requests wait, or ctx ends.
 func (p *pool) wait(ctx context.Context, m *members, most time.Duration) error {
 	defer p.waiting.Add(-1)
 	if p.waiting.Add(1) > maxWaiting {

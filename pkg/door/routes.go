@@ -108,8 +108,8 @@ func (t *table) find(host, escapedPath string) (found *route, ambiguous bool) {
 	return found, found != nil && found.bypasses(longest(lenient, withinAnyCase))
 }
 
-// bypasses reports whether a request by this route would reach the other route's service without its login.
-// Only that makes a path with other capitals ambiguous: for most servers it is just another path.
+// bypasses reports whether a request on this route would reach the other route's service without its
+// login. Only then is a path that differs in case ambiguous: most servers treat it as another path.
 func (r *route) bypasses(other *route) bool {
 	return other != nil && other != r && other.Service == r.Service && (other.Auth != "" || other.ForwardAuth != nil)
 }

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// limits are constants, but for tests.
+// limits are the front door's timeouts. Only tests change them.
 type limits struct {
 	head  time.Duration // for a TLS handshake, and for the head of a request
 	hold  time.Duration // how long requests wait for a task during updates

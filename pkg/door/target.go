@@ -26,12 +26,12 @@ type target struct {
 	open     atomic.Int64 // requests that have not ended
 	refused  atomic.Int64 // when it last refused a connection, in Unix nanoseconds
 	draining context.Context
-	leave    context.CancelFunc // ends draining: the target gets no new requests
-	silence  time.Duration      // the constant, but for tests
+	leave    context.CancelFunc // starts the drain by cancelling draining: no new requests
+	silence  time.Duration      // the constant silence; tests change it
 }
 
 const (
-	// idleTimeout closes unused connections before tasks do. The shortest timeout in use is 2 s (gunicorn).
+	// taskIdleTimeout closes idle connections before tasks do. The shortest timeout in use is 2 s (gunicorn).
 	// A request on a connection that the task is closing would fail.
 	taskIdleTimeout = time.Second
 	dialTimeout     = 3 * time.Second
@@ -105,8 +105,8 @@ func (t *target) release() {
 	}
 }
 
-// onTheWay is when a task has certainly read a request. A task that stops before could close the connection
-// under the request.
+// onTheWay is the time that a task gets to read a forwarded request. A task that stops earlier could
+// close the connection with the request unread.
 const onTheWay = 250 * time.Millisecond
 
 // settle closes unused connections once the task has read all requests that it got before leave.

@@ -74,7 +74,8 @@ func (c *currentUsers) read(lines []byte, log *slog.Logger) *users {
 	return c.Load()
 }
 
-// readHash returns nil for other formats, such as plain text. The library's errors have the hash.
+// readHash parses an htpasswd hash. It returns nil for unsupported formats, such as plain text. It drops
+// the library's errors, because they contain the hash.
 func readHash(hash string) htpasswd.EncodedPasswd {
 	for _, read := range []htpasswd.PasswdParser{htpasswd.AcceptBcrypt, htpasswd.AcceptMd5, htpasswd.AcceptSha, htpasswd.AcceptSsha, htpasswd.AcceptCryptSha} {
 		if password, err := read(hash); err != nil || password != nil {

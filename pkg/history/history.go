@@ -11,7 +11,8 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// Interval is the shortest step. Add expects a sample for each.
+// Interval is the shortest step. A step is a period whose samples are summed. Add expects one sample
+// per Interval.
 const Interval = 10 * time.Second
 
 // resolutions go from fine to coarse. Each has less than 400 steps.

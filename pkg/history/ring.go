@@ -11,9 +11,9 @@ import (
 // flushInterval is the longest time for which samples are in memory only.
 const flushInterval = time.Minute
 
-// ring has the steps of one resolution, each in a file. The step's time selects the file, and
-// overwrites the step of one span ago. So nothing is ever deleted by age, and a wrong clock costs
-// only as many steps as it stays wrong.
+// ring has the steps of one resolution, each in a file. A step's time selects its file, so a new step
+// overwrites the step from one span earlier. Nothing is deleted by age. A wrong clock therefore loses
+// only the steps that are overwritten while it is wrong.
 type ring struct {
 	dir        string
 	step, span time.Duration

@@ -108,8 +108,9 @@ func (l *Loop) begin(ctx context.Context) error {
 	return err
 }
 
-// step makes a plan and commits it, or the part of it that can be committed in about the time that
-// planning took. It returns when to plan again if nothing changes until then.
+// step makes a plan and commits it in one or more entries. It stops committing after as long as
+// planning took, or minCommit if that is longer. It returns the time of the next plan, unless the
+// state changes earlier.
 func (l *Loop) step(ctx context.Context) (time.Time, error) {
 	now, err := l.followClock(ctx)
 	if err != nil {

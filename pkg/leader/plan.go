@@ -9,7 +9,7 @@ import (
 	"github.com/orch-dev/orch/pkg/scheduler"
 )
 
-// Planned is a plan. Any first part of Changes is valid without the rest.
+// Planned is the result of all planners. Any prefix of Changes can be committed without the rest.
 type Planned struct {
 	Changes  []api.Change
 	Problems []string // for the user

@@ -7,8 +7,8 @@ import (
 )
 
 var (
-	// Each front door counts from its start, and an old one may end long after its successor's start. So
-	// each has metrics of its own.
+	// Each front door has its own metrics, because each counts from its own start. An old front door
+	// may run long after its successor has started.
 	doorConnections = describe("http_connections", "Open connections of clients to a front door on this node.", "task")
 	doorRequests    = describe("http_requests_total", "Requests that a front door on this node has answered, by service and class of the status.", "service", "class", "task")
 	doorDurations   = describe("http_request_seconds", "Duration of these requests, until the end of the answer.", "service", "task")

@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// bounded limits the number of open connections to the capacity of open. Further connections
-// are closed at once.
+// bounded is a listener with at most cap(open) open connections. It closes further connections
+// at once.
 type bounded struct {
 	net.Listener
 	open chan struct{}

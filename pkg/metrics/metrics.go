@@ -41,7 +41,7 @@ type Sources struct {
 	Doors func() map[api.TaskID]api.DoorStats
 	// Disks returns the disks that can be read at present, by what they hold: "orch" or "engine".
 	Disks func() map[string]api.DiskUsage
-	// Certificate returns the end of the node's certificate, and its validity at its issue.
+	// Certificate returns the expiry time and the total lifetime of the node's certificate.
 	Certificate func() (expires time.Time, life time.Duration)
 	// Manager returns the node's manager, nil on a worker.
 	Manager func() Manager
@@ -117,8 +117,8 @@ func timestamp(d *prometheus.Desc, at time.Time, labels ...string) prometheus.Me
 	return gauge(d, float64(at.Unix()), labels...)
 }
 
-// asText returns label values with U+FFFD in place of invalid UTF-8 and of characters that are not
-// visible. The library refuses the former, and would pass escape codes on to terminals.
+// asText replaces invalid UTF-8 and invisible characters in label values with U+FFFD. The library
+// rejects invalid UTF-8, and would pass escape codes on to terminals.
 func asText(labels []string) []string {
 	text := make([]string, len(labels))
 	for i, label := range labels {

@@ -19,8 +19,8 @@ import (
 // enrollTimeout limits how long a new member waits for a leader, or to become one.
 const enrollTimeout = 15 * time.Second
 
-// unenrolled returns the identity that a node joins a cluster with, at an address. It fails if the
-// node is in a cluster.
+// unenrolled returns the node's identity for a new membership, with the address to advertise. It
+// fails if the node is already in a cluster.
 func (n *node) unenrolled(advertise string) (id identity.Identity, err error) {
 	if id = n.id.Get(); id.Member() {
 		return id, api.Errorf(api.CodeConflict, "this node is in a cluster already (%s): `orch leave` takes it out", id.ClusterID)
@@ -129,8 +129,8 @@ func (n *node) Join(ctx context.Context, req *api.JoinRequest) (*api.JoinRespons
 		if id.Role != api.RoleManager {
 			return nil
 		}
-		// The identity is written before the manager gets a vote. Without it, the Raft group would
-		// lack that vote after a crash.
+		// Save the identity before the manager gets a vote. After a crash without a saved identity,
+		// the Raft group would count a voter that never returns.
 		if err := n.id.Keep(); err != nil {
 			return err
 		}

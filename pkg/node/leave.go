@@ -85,7 +85,8 @@ func (m *member) depart(ctx context.Context, volumes api.VolumeFate, tell func(*
 	return nil
 }
 
-// tasksLeft describes what has to happen before the node has no tasks; "" if it has none.
+// tasksLeft returns a progress line while the node drains, and "" once it has no tasks. With
+// VolumesAwaited it also stops the tasks that cannot move: see stranded.
 func (m *member) tasksLeft(ctx context.Context, volumes api.VolumeFate) string {
 	view, self := m.view(), m.self.Node
 	if view == nil || view.Nodes[self] == nil || view.Nodes[self].Availability != api.AvailabilityDrain {
@@ -147,7 +148,7 @@ func (m *member) ask(ctx context.Context, procedure string, req any) error {
 	return err
 }
 
-// await reports what remains, whenever that changes, until nothing does.
+// await polls remains until it returns "", and sends each new result as a progress line.
 func await(ctx context.Context, tell func(*api.LeaveProgress) error, remains func() string) error {
 	for said := ""; ; {
 		line := remains()

@@ -2,11 +2,14 @@
 // together.
 //
 //   - run.go starts and stops the daemon. states.go has the states of a node and all transitions.
-//   - join.go, leave.go and recover.go answer the commands that change the state, serve.go, info.go
-//     and diagnose.go all others.
+//   - join.go, leave.go and recover.go answer the commands that change the state. serve.go registers
+//     all procedures of a node; info.go, diagnose.go, load.go and attach.go answer most others.
 //   - member.go starts what runs on every member: the container engine, network.go, gossip.go, the
 //     agent, certificate.go.
-//   - manager.go starts what runs on managers besides: Raft (group.go), the API, the leader's loop.
+//   - manager.go starts the additional parts of a manager: Raft (group.go), the API, the leader's loop.
+//   - config.go has the daemon's settings, metrics.go serves its metrics, and guard.go runs the process
+//     that stops singletons.
+//   - pool.go chooses and checks the address pool, and firewall.go tests the node's own firewall.
 package node
 
 import (

@@ -27,12 +27,12 @@ import (
 // After a failed `orch leave` the node is removed, until the next attempt. While a worker is a member,
 // it may become a manager and back: see member.followRole.
 //
-// The next start continues if the daemon is killed:
+// If the daemon is killed during a transition, the next start finds:
 //
 //	during orch join, before the identity is on disk   the node is out (Identity.Attempt); repeat orch join
 //	while a new manager waits for its vote             it goes on waiting (Identity.AwaitsVote)
 //	during orch leave, before the cluster has agreed   the node is a member, but drained; repeat orch leave
-//	after that                                         the node is refused; repeat orch leave --force
+//	during orch leave, after the cluster has agreed    the node is refused; repeat orch leave --force
 //	while old files are removed                        the start removes the rest (Identity.HasOldFiles)
 type state interface {
 	// unavailable is the answer to a call that only a member can serve. A member has none.

@@ -24,7 +24,7 @@ func (s *Server) act(w http.ResponseWriter, r *http.Request, who Visitor) {
 	answer(w, message{Done: done}, err)
 }
 
-// change does an action, and says what has begun.
+// change performs an action, and returns a message for the visitor.
 func (s *Server) change(ctx context.Context, name, action, replicas string) (string, error) {
 	switch action {
 	case "scale":

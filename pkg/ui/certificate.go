@@ -27,8 +27,8 @@ type certificates struct {
 	own       map[string]*tls.Certificate // by the address that browsers connect to
 }
 
-// get returns the front door's certificate for a name that it has. For all other names it returns
-// one of the front door's own authority, for this manager's hostname and addresses.
+// get returns the front door's certificate for the requested name, if there is one. Otherwise it returns
+// a certificate from the front door's own authority, for this manager's hostname and addresses.
 func (c *certificates) get(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	snap, host := c.state.Snapshot(), strings.ToLower(hello.ServerName)
 	_, zone, _ := strings.Cut(host, ".")

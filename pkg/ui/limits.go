@@ -15,8 +15,8 @@ const (
 	// maxStreams limits the requests in progress of one connection, maxViews the open views of one user.
 	maxStreams = 32
 	maxViews   = 64
-	// The leader is asked about unknownCodes codes in a row that this manager does not know, and then
-	// about one in unknownCodeEvery.
+	// Codes that this manager does not know are checked with the leader, at a limited rate: a burst
+	// of unknownCodes, then one per unknownCodeEvery.
 	unknownCodes     = 10
 	unknownCodeEvery = time.Second
 )

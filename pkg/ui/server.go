@@ -4,8 +4,8 @@
 // renders that view (views/), and sends it again whenever it changes (live.go). All data come from
 // the same procedures that the command line calls.
 //
-// Browsers show a token in a header, never in a cookie: they send cookies to all ports of a host,
-// and there tasks of any image listen.
+// Browsers send the session token in a header, never in a cookie. Cookies go to all ports of a host,
+// including the ports that untrusted tasks publish.
 //
 //	server.go       addresses, headers and sessions
 //	loopback.go     sessions of `orch ui`
@@ -29,7 +29,7 @@ import (
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
-// Visitor is who has signed in.
+// Visitor is a user who has signed in.
 type Visitor struct {
 	Name string // of a user; empty: unknown
 	Role api.UserRole

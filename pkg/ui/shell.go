@@ -19,8 +19,8 @@ var (
 	shellScript string
 )
 
-// shell returns the document that all addresses have, and the policy that allows nothing but its own
-// style and script.
+// shell returns the HTML document that is served at every address, and its Content-Security-Policy.
+// The policy allows only the document's own style and script.
 var shell = sync.OnceValues(func() (document, policy string) {
 	digest := func(text string) string {
 		sum := sha256.Sum256([]byte(text))

@@ -38,8 +38,8 @@ var measures = map[string]func(*api.Usage) float64{
 	"handshake":   func(u *api.Usage) float64 { return float64(u.Handshake) },
 }
 
-// newTable sorts rows, which are in the order of their names, as the address says, or else by order.
-// Of a row without figures, load returns nil.
+// newTable sorts rows by the address's sort parameter, or by order if there is none. The rows must
+// arrive sorted by name. load returns nil for a row without figures.
 func newTable[Row any](a address, rows []Row, order string, limit int, load func(Row) *api.Usage) table[Row] {
 	t := table[Row]{address: a, Rows: rows, order: cmp.Or(a.Get("sort"), order)}
 	if measure := measures[t.order]; measure != nil {

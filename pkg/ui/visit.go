@@ -20,9 +20,9 @@ type view struct {
 }
 
 const (
-	// firstAnswers is how long a rendering waits for answers that are not kept yet: see recent.
+	// firstAnswers is how long a rendering waits for answers that are not cached yet: see recent.
 	firstAnswers = 150 * time.Millisecond
-	// usageAge and slowAge are the ages from which the load, and other kept answers, are asked again.
+	// usageAge is the maximum age of the cached load before a refresh; slowAge applies to other answers.
 	usageAge = 3 * time.Second
 	slowAge  = 10 * time.Second
 )
@@ -127,7 +127,7 @@ func contains(search string, texts ...string) bool {
 	return slices.ContainsFunc(texts, func(text string) bool { return strings.Contains(strings.ToLower(text), search) })
 }
 
-// address is the address of a view. It has all choices of the visitor, so that others see the same.
+// address is the URL of a view. It has all choices of the visitor, so a shared link shows the same view.
 type address struct {
 	path  string
 	query url.Values

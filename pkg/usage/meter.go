@@ -50,8 +50,8 @@ func NewMeter(src Sources) *Meter {
 	return &Meter{Sources: src, groups: cgroups{root: src.Cgroups}}
 }
 
-// Load returns the load since the earlier reading whose age is nearest to span. Without an earlier
-// reading it takes two, which lasts shortestSpan.
+// Load returns the load over about span: it compares a current reading with the best earlier one.
+// Without an earlier reading, it waits shortestSpan and reads again.
 func (m *Meter) Load(ctx context.Context, span time.Duration) (*api.Load, error) {
 	for {
 		before, now, err := m.read(span)
@@ -71,7 +71,8 @@ func (m *Meter) Load(ctx context.Context, span time.Duration) (*api.Load, error)
 	}
 }
 
-// read returns a present reading, and the one nearest to a span before it, if there is another.
+// read returns a current reading, and the earlier reading whose age is closest to span. before is nil
+// if there is no earlier reading.
 func (m *Meter) read(span time.Duration) (before, now *reading, err error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

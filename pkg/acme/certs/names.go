@@ -110,7 +110,7 @@ func DNSAccount(settings *api.HTTPSettings, host string) *api.DNSAccount {
 	return best
 }
 
-// IsWildcard reports whether a name has all names one level below another.
+// IsWildcard reports whether a name is a wildcard, such as *.example.com.
 func IsWildcard(host string) bool { return strings.HasPrefix(host, "*.") }
 
 // oneBelow reports whether a name is one level below a zone.

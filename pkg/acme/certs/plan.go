@@ -93,7 +93,8 @@ func (p *Planner) Plan(snap *api.Snapshot, now time.Time, busy map[string]bool) 
 	return plan
 }
 
-// interim plans a certificate that lets a name have HTTPS until the one of its authority arrives.
+// interim plans a temporary certificate from the front door's own authority. The name has HTTPS with it
+// until the ACME certificate arrives.
 func (p *Plan) interim(host string, present *api.CertificateState, authority *api.DoorAuthority, now time.Time) {
 	job := Job{Name: Name{host, api.IssuerCluster}, Interim: true}
 	if present != nil {
@@ -106,7 +107,7 @@ func (p *Plan) interim(host string, present *api.CertificateState, authority *ap
 	}
 }
 
-// forIssuer returns the state without the failures and the order at another authority.
+// forIssuer clears the state's failures and its order if they belong to another issuer.
 func forIssuer(s api.CertificateState, issuer string) api.CertificateState {
 	if s.Tried != issuer {
 		s.Tried, s.Failures, s.Problem, s.RetryAt, s.Order, s.OrderKey = issuer, 0, "", time.Time{}, "", nil

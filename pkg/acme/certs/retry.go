@@ -61,8 +61,8 @@ func spread(text string, limit time.Duration) time.Duration {
 	return limit / (1 << 16) * time.Duration(hash.Sum32()>>16)
 }
 
-// askAnyway is the number of failed checks after which the authority is asked all the same. That takes
-// about ten minutes.
+// askAnyway: each sixth attempt skips the check and asks the authority. The first such attempt comes
+// after about ten minutes.
 const askAnyway = 6
 
 // MustCheck reports whether the next attempt needs a successful check that the name points here. A check

@@ -95,7 +95,7 @@ func (k *Keeper) accept() {
 	}
 }
 
-// changed wakes all who wait. The caller holds the lock.
+// changed wakes all waiting goroutines. The caller holds the lock.
 func (k *Keeper) changed() {
 	close(k.news)
 	k.news = make(chan struct{})
@@ -199,8 +199,8 @@ func (k *Keeper) send(d *door, hello *wire.FromDoor) error {
 	}
 }
 
-// Apply sends a plan to all front doors. It waits until the given ones, and those that are connected, have
-// applied it. If one did not when ctx ended, later calls do not wait for it until it has caught up.
+// Apply sends a plan to all front doors. It waits until the given and the connected front doors have
+// applied the plan. If ctx ends first, later calls skip the late front doors until those have caught up.
 func (k *Keeper) Apply(ctx context.Context, plan *api.DoorPlan, doors []api.TaskID) error {
 	k.mu.Lock()
 	last := cmp.Or(k.plan, &api.DoorPlan{})

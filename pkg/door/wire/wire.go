@@ -71,7 +71,7 @@ func Diff(from, to *api.DoorPlan) Change {
 	return c
 }
 
-// differences visits what only one of two sorted lists has, and what they have with different content.
+// differences visits the elements that are in only one of two sorted lists, or differ between them.
 func differences[T any](a, b []T, compare func(a, b *T) int, same func(a, b *T) bool, visit func(*T)) {
 	for len(a) > 0 && len(b) > 0 {
 		order := compare(&a[0], &b[0])
@@ -154,7 +154,8 @@ func replace[T any](list, others []T, compare func(a, b *T) int, outdated func(*
 // sameList reports whether two lists share their memory.
 func sameList[T any](a, b []T) bool { return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0]) }
 
-// SecretsSince returns the message for a front door that has the secrets before, or nil if nothing changed.
+// SecretsSince returns the message that updates a front door's secrets from before to now, or nil if
+// nothing changed.
 func SecretsSince(before, now *api.DoorSecrets) *api.DoorSecrets {
 	if before == nil || now == nil {
 		return now
