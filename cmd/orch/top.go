@@ -132,7 +132,7 @@ func leaderOf(nodes []api.NodeEntry) api.NodeID {
 }
 
 // updateEvents asks for the events since its last call. Another leader has other times for the same
-// events, and is asked for all of them.
+// events, so the request to a new leader covers the whole span again.
 func (s *topSource) updateEvents(ctx context.Context, leader api.NodeID, now time.Time) error {
 	oldest := now.Add(-topChangesSpan)
 	if s.since.IsZero() || leader != s.leader {

@@ -9,7 +9,7 @@ import (
 // DefaultUIPort is the TCP port of the web page on managers.
 const DefaultUIPort = 9478
 
-// UISettings says that managers serve the web page, and who has access.
+// UISettings has the port and the sessions of the web page on managers.
 type UISettings struct {
 	Port     uint16      `json:"port"`
 	Sessions []UISession `json:"sessions,omitempty"` // oldest first

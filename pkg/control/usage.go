@@ -63,7 +63,7 @@ func (s *Server) RecordUsage(ctx context.Context) error {
 		failing = err != nil
 	}
 	for {
-		// All managers ask at the same moments, so that a node measures once for all of them.
+		// All managers ask at the same moments, so that one measurement of a node serves every manager.
 		now := s.timestamp()
 		select {
 		case <-ctx.Done():
