@@ -125,6 +125,8 @@ type DeployRequest struct {
 	TakeRoutes bool `json:"takeRoutes,omitempty"`
 	// KeepReplicas are services, by full name, that keep their present number of replicas if they exist.
 	KeepReplicas []string `json:"keepReplicas,omitempty"`
+	// Message describes the release in the stack's history.
+	Message string `json:"message,omitempty"`
 }
 
 // NetworkSpec is a network declared by a stack.

@@ -19,6 +19,10 @@ const (
 	FeatureRecords     NodeFeature = "records"   // Change.Record
 	FeatureAddresses   NodeFeature = "addresses" // floating addresses, and Record.Shared
 	FeatureBackups     NodeFeature = "backups"   // ServiceSpec.Backups, VolumeHolds, and work on volumes
+	FeatureJobs        NodeFeature = "jobs"      // jobs with triggers
+	FeatureHooks       NodeFeature = "hooks"     // pre_start, post_start and pre_stop
+	FeatureCanary      NodeFeature = "canary"    // canaries, and updates that fail by their clients' errors
+	FeatureDeployers   NodeFeature = "deployers" // users that are limited to some stacks
 )
 
 // featureNames has the features of this version, with their names in messages.
@@ -31,6 +35,10 @@ var featureNames = map[NodeFeature]string{
 	FeatureRecords:      "stored records",
 	FeatureAddresses:    "floating addresses",
 	FeatureBackups:      "backups and moves of volumes",
+	FeatureJobs:         "jobs with triggers",
+	FeatureHooks:        "pre_start, post_start and pre_stop",
+	FeatureCanary:       "canary and fail_on_errors",
+	FeatureDeployers:    "the role deployer",
 }
 
 // WithFeatures returns the info with the features of this version. It also sets the fields that

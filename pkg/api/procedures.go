@@ -155,6 +155,14 @@ var (
 	CallRemoveFile = unary[FileRequest, FileEntry]("/orch.cluster/RemoveFile", AccessAdmin, ByLeader, Writes)
 )
 
+// Answered by managers to users, about the releases of stacks.
+var (
+	CallReleases      = unary[ReleasesRequest, ReleaseList]("/orch.cluster/Releases", AccessViewer, ByLeader, Reads)
+	CallDiffReleases  = unary[ReleaseDiffRequest, ReleaseDiff]("/orch.cluster/DiffReleases", AccessViewer, ByLeader, Reads)
+	CallRollBackStack = unary[RollBackStackRequest, DeployResponse]("/orch.cluster/RollBackStack", AccessAdmin, ByLeader, Writes)
+	CallPlanRollBack  = unary[RollBackStackRequest, Plan]("/orch.cluster/PlanRollBack", AccessAdmin, ByLeader, Reads)
+)
+
 // Answered by managers to users, about the data in volumes.
 var (
 	CallVolumes       = unary[VolumesRequest, VolumeList]("/orch.cluster/Volumes", AccessViewer, ByLeader, Reads)

@@ -120,6 +120,8 @@ type ServiceSpec struct {
 	Backups []BackupPolicy `json:"backups,omitempty"`
 	// OnAddressChange is nil unless the service is an address hook.
 	OnAddressChange *AddressHook `json:"onAddressChange,omitempty"`
+	// FailOnErrors: an update has failed if its new tasks fail clearly more clients than the old ones.
+	FailOnErrors bool `json:"failOnErrors,omitempty"`
 
 	Placement Placement     `json:"placement"`
 	Update    UpdateConfig  `json:"update"`

@@ -16,6 +16,10 @@ type Usage struct {
 	Handshake time.Duration `json:"handshake,omitempty"`
 	// Requests per second come through the front door. Only services have them.
 	Requests float64 `json:"requests,omitempty"`
+	// Errors is the share of these requests with a 5xx response, 0 to 1. Median and P99 are their response times.
+	Errors float64       `json:"errors,omitempty"`
+	Median time.Duration `json:"median,omitempty"`
+	P99    time.Duration `json:"p99,omitempty"`
 }
 
 // DiskUsage is the space on the file system of a directory.
@@ -81,6 +85,17 @@ type ServiceUsage struct {
 	Unmeasured int `json:"unmeasured,omitempty"`
 	// Ended counts those of Tasks whose nodes have figures, but no process of the task.
 	Ended int `json:"ended,omitempty"`
+	// Versions splits the load while tasks of several versions run, oldest first.
+	Versions []VersionUsage `json:"versions,omitempty"`
+}
+
+// VersionUsage is the load of a service's tasks with one Task.SpecVersion.
+type VersionUsage struct {
+	Version Index  `json:"version"`
+	Current bool   `json:"current,omitempty"` // the service's SpecVersion
+	Image   string `json:"image"`
+	Usage
+	Tasks int `json:"tasks"` // running
 }
 
 // TaskUsage is the load of a running task.

@@ -1,0 +1,86 @@
+package api
+
+import "time"
+
+// MaxReleases is how many releases of a stack the cluster keeps.
+const MaxReleases = 20
+
+// Author is the person or program that asked for a change.
+type Author struct {
+	// User is a user's name, or the system account that called a node's local socket.
+	User string `json:"user"`
+	// From is the caller's machine: a node's hostname, or the address of a user.
+	From string `json:"from,omitempty"`
+}
+
+// Release is a state of a stack that a user has asked for.
+type Release struct {
+	Stack   string    `json:"stack"`
+	Number  int       `json:"number"` // ascending from 1
+	At      time.Time `json:"at"`
+	By      Author    `json:"by,omitzero"`
+	Message string    `json:"message,omitempty"`
+	// RollbackTo is the release that this one has returned to; 0 if it is no rollback.
+	RollbackTo int `json:"rollbackTo,omitempty"`
+	// Images are sorted by service.
+	Images  []ReleaseImage `json:"images"`
+	Outcome ReleaseOutcome `json:"outcome"`
+	Why     string         `json:"why,omitempty"` // of the outcome, for the user
+	// CannotReturn says why a rollback to this release is impossible; empty if it is possible. It is not stored.
+	CannotReturn string `json:"cannotReturn,omitempty"`
+}
+
+// ReleaseImage is an image that a service of a release runs.
+type ReleaseImage struct {
+	Service string   `json:"service"` // full name
+	Image   string   `json:"image"`
+	Pin     ImagePin `json:"pin,omitzero"`
+	// Changed: the release has created the service, or changed its spec.
+	Changed bool `json:"changed,omitempty"`
+}
+
+// ReleaseOutcome is the result of a release.
+type ReleaseOutcome string
+
+const (
+	ReleaseRunning    ReleaseOutcome = "in progress"
+	ReleaseSucceeded  ReleaseOutcome = "succeeded"
+	ReleaseFailed     ReleaseOutcome = "failed"
+	ReleaseRolledBack ReleaseOutcome = "rolled back"
+	ReleaseSuperseded ReleaseOutcome = "superseded" // the next release came before an outcome
+)
+
+// ReleasesRequest asks for the releases of a stack, or of all stacks if Stack is empty.
+type ReleasesRequest struct {
+	Stack string `json:"stack,omitempty"`
+	// Check asks the nodes for the images, and sets Release.CannotReturn.
+	Check bool `json:"check,omitempty"`
+}
+
+// ReleaseList has releases, sorted by stack and number.
+type ReleaseList struct {
+	Releases []Release `json:"releases"`
+}
+
+// ReleaseDiffRequest compares two releases of a stack. To defaults to the newest, and From to the one before To.
+type ReleaseDiffRequest struct {
+	Stack string `json:"stack"`
+	From  int    `json:"from,omitempty"`
+	To    int    `json:"to,omitempty"`
+}
+
+// ReleaseDiff lists the differences between two releases. It has no secret's content.
+type ReleaseDiff struct {
+	From     int              `json:"from"`
+	To       int              `json:"to"`
+	Services []PlannedService `json:"services"`
+	Objects  []PlannedObject  `json:"objects,omitempty"`
+}
+
+// RollBackStackRequest returns a stack to an earlier release.
+type RollBackStackRequest struct {
+	Stack string `json:"stack"`
+	// To is the release's number; 0: the last successful release before the present one.
+	To      int    `json:"to,omitempty"`
+	Message string `json:"message,omitempty"`
+}
