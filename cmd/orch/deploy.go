@@ -20,6 +20,7 @@ func newDeployCommand(c *cli.Daemon) *cobra.Command {
 	var images imageFlags
 	var w converge.Flags
 	var plan planFlags
+	var message string
 	var prune, keepReplicas, takeRoutes bool
 	cmd := &cobra.Command{
 		Use:   "deploy [-c FILE] [STACK]",
@@ -38,7 +39,7 @@ tasks run. Services that did not change keep their tasks.
 			if err != nil {
 				return fmt.Errorf("nothing was deployed:\n%w", err)
 			}
-			req.Prune, req.TakeRoutes = prune, takeRoutes
+			req.Prune, req.TakeRoutes, req.Message = prune, takeRoutes, message
 			if keepReplicas {
 				req.KeepReplicas = project.Unscaled
 			}
@@ -67,6 +68,7 @@ tasks run. Services that did not change keep their tasks.
 	cmd.Flags().BoolVar(&prune, "remove-orphans", false, "same as --prune: the name of the flag in docker compose")
 	cmd.Flags().BoolVar(&keepReplicas, "keep-replicas", false, "keep the present number of replicas of services whose file names none")
 	cmd.Flags().BoolVar(&takeRoutes, "take-routes", false, "move host names and paths that other stacks have to this one, in one step")
+	messageFlag(cmd, &message)
 	plan.flags(cmd)
 	w.Define(cmd, 5*time.Minute)
 	return cmd

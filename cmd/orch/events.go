@@ -29,10 +29,10 @@ func newEventsCommand(c *cli.Daemon) *cobra.Command {
 		Use:   "events",
 		Short: "Get real time events from the cluster",
 		Long: `Get real time events from the cluster until interrupted: changes of nodes, services, networks,
-secrets and configs, and tasks that start or end, with the reason. Events also show who used exec,
-run, cp or port-forward. With --format json, each line is an object. --since also shows past events:
-each manager keeps them for 7 days. Of tasks that start and stop as planned, it keeps only those
-among the latest 4096 events, until it restarts. For the history of a task, see orch why.`,
+secrets and configs, and tasks that start or end, with the reason. Events name the user of a change,
+and of exec, run, cp or port-forward. With --format json, each line is an object. --since also shows
+past events: each manager keeps them for 7 days. Of tasks that start and stop as planned, it keeps
+only those among the latest 4096 events, until it restarts. For the history of a task, see orch why.`,
 		Example: `  orch events --since 10m --filter service=blog_web
   orch events --since 2026-01-31T15:00:00 --until 2026-01-31T16:00:00 --filter type=node`,
 		Args: cli.NoArgs,
@@ -51,13 +51,13 @@ among the latest 4096 events, until it restarts. For the history of a task, see 
 			if err != nil {
 				return err
 			}
-			heading := []string{"TIME    ", "KIND   ", "NAME                ", "NODE", "EVENT   ", "WHY"} // padded to usual widths
+			heading := []string{"TIME    ", "KIND   ", "NAME                ", "NODE", "EVENT   ", "WHY", "BY"} // padded to usual widths
 			print, err := table.Stream(cmd.OutOrStdout(), l.Format, heading)
 			if err != nil {
 				return err
 			}
 			return ask.listen(cmd.Context(), client, func(e *api.ClusterEvent) error {
-				return print([]string{ask.clock(e.At), string(e.Kind), e.Name, e.Node, e.What, e.Why}, eventRecord(e))
+				return print([]string{ask.clock(e.At), string(e.Kind), e.Name, e.Node, e.What, e.Why, e.By.String()}, eventRecord(e))
 			})
 		},
 	}
@@ -100,6 +100,7 @@ var eventFilters = []filter.Key[api.ClusterEvent]{
 		return e.Kind == api.KindTask && e.Service == v || ofObject("", api.KindService).Matches(e, v)
 	}},
 	{Name: "stack", Matches: func(e *api.ClusterEvent, v string) bool { return e.Stack == v }},
+	{Name: "user", Matches: func(e *api.ClusterEvent, v string) bool { return e.By.User == v }},
 	ofObject("task", api.KindTask), ofObject("container", api.KindTask),
 	ofObject("network", api.KindNetwork), ofObject("secret", api.KindSecret), ofObject("config", api.KindConfig),
 	filter.ByLabel("label", func(e *api.ClusterEvent) map[string]string { return dockerview.Event(e).Actor.Attributes }),

@@ -49,6 +49,10 @@ func (p *planFlags) show(cmd *cobra.Command, c *cli.Daemon, req *api.PlanRequest
 	for _, change := range amend {
 		change(plan)
 	}
+	return p.print(cmd, plan)
+}
+
+func (p *planFlags) print(cmd *cobra.Command, plan *api.Plan) error {
 	if p.format == "json" {
 		return templates.PrintJSON(cmd.OutOrStdout(), plan)
 	}

@@ -49,6 +49,17 @@ func Encode(changes []api.Change) ([]byte, error) {
 	return data, err
 }
 
+// EncodeBy is Encode for changes that a user has asked for. The author is no part of the state, and older
+// versions ignore it.
+func EncodeBy(by api.Author, changes []api.Change) ([]byte, error) {
+	data, err := Encode(changes)
+	if err != nil || by == (api.Author{}) {
+		return data, err
+	}
+	author, err := json.Marshal(by)
+	return fmt.Appendf(data[:len(data)-1], `,"by":%s}`, author), err
+}
+
 // EncodeUpTo returns the log entry of the first n changes. n is at least 1, and otherwise the
 // number of changes that fit into size bytes.
 func EncodeUpTo(changes []api.Change, size int) (data []byte, n int, err error) {
@@ -80,6 +91,7 @@ func (s *Store) Apply(index api.Index, data []byte) any {
 	var entry struct {
 		Version api.Format   `json:"v"`
 		Changes []api.Change `json:"changes"`
+		By      api.Author   `json:"by"`
 	}
 	if len(data) > 0 {
 		err := json.Unmarshal(data, &entry)
@@ -103,6 +115,7 @@ func (s *Store) Apply(index api.Index, data []byte) any {
 	if len(made.Changes) == 0 {
 		return nil
 	}
+	made.By = entry.By
 	s.tables.apply(made)
 	s.recent.add(made, len(data))
 	s.pending = append(s.pending, made.Changes...)

@@ -17,6 +17,7 @@ type Delta struct {
 	Index   api.Index
 	Changes []api.Change
 	Before  []*api.Change
+	By      api.Author // zero for the cluster's own changes
 	Derived *Derived
 }
 

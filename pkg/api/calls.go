@@ -156,6 +156,8 @@ type DeployResponse struct {
 	Index    Index           `json:"index"`
 	Services []ServiceChange `json:"services"`
 	Warnings []string        `json:"warnings,omitempty"`
+	// RollbackTo is the release that a stack's rollback returns to.
+	RollbackTo int `json:"rollbackTo,omitempty"`
 }
 
 // ServiceChange is the effect of a deploy on a service.

@@ -36,4 +36,6 @@ type ClusterEvent struct {
 
 	Service string `json:"service,omitempty"` // full name of a task's service
 	Stack   string `json:"stack,omitempty"`   // the object's; empty: none
+	// By is zero for the cluster's own changes.
+	By Author `json:"by,omitzero"`
 }

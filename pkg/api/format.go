@@ -40,7 +40,7 @@ func (c *Change) Format() Format {
 	case svc != nil && (routed(&svc.Spec) || routed(svc.Previous) || routed(svc.Deployed)),
 		c.Task != nil && c.Task.Spec.Door, c.Cluster != nil && (c.Cluster.HTTP != nil || c.Cluster.UI != nil):
 		return FormatRoutes
-	case c.File != nil:
+	case c.File != nil && c.File.Class != ClassRelease: // a deploy raises no format; all versions since 0.1 read files
 		return FormatFiles
 	}
 	return FormatFirst

@@ -290,7 +290,7 @@ func (s *Service) pastRoutePorts(t *Task) map[uint16]uint16 {
 		if slices.ContainsFunc(had, func(o HTTPRoute) bool { return o.Port == r.Port }) {
 			continue // a route of that version has the port, so the task listens there
 		}
-		i := slices.IndexFunc(had, r.sameRequests)
+		i := slices.IndexFunc(had, r.SameRequests)
 		if i < 0 || ports[r.Port] != 0 {
 			continue
 		}
@@ -310,7 +310,7 @@ func (s *ServiceSpec) routesTo(tasks *ServiceSpec) []HTTPRoute {
 	routes := slices.Clone(s.HTTP)
 	for i := range routes {
 		r := &routes[i]
-		if at := slices.IndexFunc(tasks.HTTP, r.sameRequests); at >= 0 {
+		if at := slices.IndexFunc(tasks.HTTP, r.SameRequests); at >= 0 {
 			as := &tasks.HTTP[at]
 			r.Port, r.Protocol, r.Strip, r.ProxyProtocol = as.Port, as.Protocol, as.Strip, as.ProxyProtocol
 		}
@@ -318,8 +318,8 @@ func (s *ServiceSpec) routesTo(tasks *ServiceSpec) []HTTPRoute {
 	return routes
 }
 
-// sameRequests reports whether a route of another version is for the same requests.
-func (r *HTTPRoute) sameRequests(o HTTPRoute) bool {
+// SameRequests reports whether a route of another version is for the same requests.
+func (r *HTTPRoute) SameRequests(o HTTPRoute) bool {
 	if o.Shares() || r.Shares() {
 		return o.Host == r.Host && o.Path == r.Path && o.RuleName() == r.RuleName() && o.Closed() == ""
 	}

@@ -255,7 +255,9 @@ const (
 )
 
 // Hidden reports whether users do not see files of the class.
-func (c FileClass) Hidden() bool { return c == ClassCertificate || c == ClassDoorKey }
+func (c FileClass) Hidden() bool {
+	return c == ClassCertificate || c == ClassDoorKey || c == ClassRelease
+}
 
 // ACMEAccount is the cluster's account at an ACME authority. The key stays the same for all authorities.
 type ACMEAccount struct {

@@ -5,13 +5,15 @@ import "time"
 // MaxReleases is how many releases of a stack the cluster keeps.
 const MaxReleases = 20
 
-// Author is the person or program that asked for a change.
-type Author struct {
-	// User is a user's name, or the system account that called a node's local socket.
-	User string `json:"user"`
-	// From is the caller's machine: a node's hostname, or the address of a user.
-	From string `json:"from,omitempty"`
-}
+// ClassRelease is the class of the files that hold the history of stacks. They are files and no records, because
+// every version of orch keeps files of a class that it does not know.
+const ClassRelease FileClass = "release"
+
+// Actions in the plan of a stack's rollback.
+const (
+	ActionGoesBack Action = "goes back" // the stack, a secret or a config
+	ActionRuns     Action = "runs"      // a job
+)
 
 // Release is a state of a stack that a user has asked for.
 type Release struct {

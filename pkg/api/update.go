@@ -176,18 +176,25 @@ func (s *Service) RolledBack(why string, now time.Time) *Service {
 		return nil
 	}
 	next := *s
-	next.Spec = *before
+	next.Spec = s.Spec.BackTo(before)
 	if before == s.Previous {
 		next.Previous = nil
 	}
 	if !before.SameTasks(&s.Spec) {
 		next.Past = s.past()
 	}
-	next.Spec.ManyWriters = s.Spec.stillMany(before.ManyWriters)
-	next.Spec.Backups = s.Spec.backupsFor(before)
-	next.Spec.HTTP = s.Spec.routesTo(before)
 	next.Update = &UpdateStatus{State: RollbackRunning, Message: why, StartedAt: now, Since: now, Undoes: s.Meta.Modified}
 	return &next
+}
+
+// BackTo returns an earlier spec with the parts of s that no rollback undoes: the routes, the backup policies, and
+// the limits to one writer.
+func (s *ServiceSpec) BackTo(earlier *ServiceSpec) ServiceSpec {
+	next := *earlier
+	next.ManyWriters = s.stillMany(earlier.ManyWriters)
+	next.Backups = s.backupsFor(earlier)
+	next.HTTP = s.routesTo(earlier)
+	return next
 }
 
 // past returns Past with the current version added.

@@ -42,6 +42,9 @@ func (p *Plan) After() *api.Snapshot { return p.after }
 // Now returns the time of the plan.
 func (p *Plan) Now() time.Time { return p.in.Now }
 
+// By returns the author of the edits. It is zero for a plan that is only shown.
+func (p *Plan) By() api.Author { return p.in.By }
+
 // NewID returns the ID for a new object.
 func (p *Plan) NewID() string { return p.in.NewID() }
 

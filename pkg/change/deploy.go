@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/orchestrator"
 )
 
@@ -16,9 +17,18 @@ type Deploy struct {
 	*api.DeployRequest
 	// Refreshed has the services, by name, whose registry was just asked for their image.
 	Refreshed map[string]bool
+	// RollbackTo is the release that the request restores; 0: none. The updates of such a deploy are rollbacks.
+	RollbackTo int
+	// Basis is the state that the request was derived from; nil: none. The deploy is refused if a user has changed
+	// the stack since, because it would undo that change.
+	Basis *api.Snapshot
 }
 
 func (d Deploy) apply(p *Plan) error {
+	sameSpec := func(a, b *api.Service) bool { return reflect.DeepEqual(a.Spec, b.Spec) }
+	if d.Basis != nil && !slices.EqualFunc(find.Services(d.Basis, d.Stack), find.Services(p.after, d.Stack), sameSpec) {
+		return api.Errorf(api.CodeConflict, "stack %s was changed at the same time: nothing was done; try again", d.Stack)
+	}
 	networks, err := planNetworks(p.after, d.DeployRequest, p.in.NewID)
 	if err != nil {
 		return err
@@ -66,6 +76,11 @@ func (d Deploy) service(in Input, k known, inFile api.ServiceSpec) (Outcome, err
 	}
 	if d.Refreshed[spec.Name] {
 		next.Refreshed = in.Now
+	}
+	if d.RollbackTo != 0 && action == api.ActionUpdated && next.Update != nil && next.Update != old.Update {
+		next.Update = &api.UpdateStatus{
+			State: api.RollbackRunning, Message: fmt.Sprintf("to release %d", d.RollbackTo), StartedAt: in.Now, Since: in.Now, Undoes: old.Meta.Modified,
+		}
 	}
 	outcome := Outcome{Service: &next, Action: action}
 	if old != nil && old.Deployed != nil {

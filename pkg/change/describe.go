@@ -56,7 +56,7 @@ func describeObject(before *api.Snapshot, c api.Change, hide *strings.Replacer) 
 		default:
 			o.Fields = difference(networkFields(old), networkFields(c.Network), hide)
 		}
-	case c.File != nil:
+	case c.File != nil && !c.File.Class.Hidden():
 		o.Kind, o.Name = string(c.File.Class), c.File.Name
 		switch old := before.Files[c.File.ID]; {
 		case old != nil:
@@ -77,28 +77,35 @@ func describeObject(before *api.Snapshot, c api.Change, hide *strings.Replacer) 
 // by chance.
 const minSecret = 4
 
-// secrets returns a replacer that hides the secrets and the passwords of the changed services. A compose
-// file may have put them into a command or a label too.
+// secrets returns a replacer that hides the secrets and the passwords of the changed services.
 func (p *Plan) secrets() *strings.Replacer {
-	values := make(map[string]bool)
-	collect := func(snap *api.Snapshot, spec *api.ServiceSpec) {
-		for _, ref := range spec.Task.Files {
-			if file := snap.Files[ref.ID]; file != nil && file.Class == api.ClassSecret {
-				values[strings.TrimSpace(string(file.Data))] = true
-			}
-		}
-		for _, variable := range spec.Task.Env {
-			if name, value, _ := strings.Cut(variable, "="); secretName.MatchString(name) {
-				values[value] = true
-			}
-		}
-	}
+	values := make(secretValues)
 	for _, svc := range p.services() {
-		collect(p.after, &svc.Spec)
+		values.add(p.after.Files, &svc.Spec)
 		if old := p.in.Snapshot.Services[svc.ID]; old != nil {
-			collect(p.in.Snapshot, &old.Spec)
+			values.add(p.in.Snapshot.Files, &old.Spec)
 		}
 	}
+	return values.replacer()
+}
+
+// secretValues are secrets and passwords. A compose file may have put them into a command or a label too.
+type secretValues map[string]bool
+
+func (values secretValues) add(files map[api.FileID]*api.File, spec *api.ServiceSpec) {
+	for _, ref := range spec.Task.Files {
+		if file := files[ref.ID]; file != nil && ref.Class == api.ClassSecret {
+			values[strings.TrimSpace(string(file.Data))] = true
+		}
+	}
+	for _, variable := range spec.Task.Env {
+		if name, value, _ := strings.Cut(variable, "="); secretName.MatchString(name) {
+			values[value] = true
+		}
+	}
+}
+
+func (values secretValues) replacer() *strings.Replacer {
 	var pairs []string
 	for _, value := range slices.Backward(api.SortedKeys(values)) { // a value before its prefixes
 		if len(value) >= minSecret {
@@ -106,4 +113,40 @@ func (p *Plan) secrets() *strings.Replacer {
 		}
 	}
 	return strings.NewReplacer(pairs...)
+}
+
+// Compare lists the services that differ between two lists, by name, in the words of a plan. files has the
+// content of their secrets.
+func Compare(old, next []api.ServiceSpec, files map[api.FileID]*api.File) []api.PlannedService {
+	values, pairs := make(secretValues), make(map[string][2]*api.ServiceSpec)
+	for side, specs := range [2][]api.ServiceSpec{old, next} {
+		for i := range specs {
+			values.add(files, &specs[i])
+			pair := pairs[specs[i].Name]
+			pair[side] = &specs[i]
+			pairs[specs[i].Name] = pair
+		}
+	}
+	hide, list := values.replacer(), []api.PlannedService{}
+	for _, name := range api.SortedKeys(pairs) {
+		switch was, is := pairs[name][0], pairs[name][1]; {
+		case was == nil:
+			list = append(list, api.PlannedService{Name: name, Action: api.ActionCreated, Fields: []api.FieldChange{{Field: "image", To: is.Task.Image}}})
+		case is == nil:
+			list = append(list, api.PlannedService{Name: name, Action: api.ActionRemoved})
+		default:
+			if fields := difference(specFields(was), specFields(is), hide); len(fields) > 0 {
+				list = append(list, api.PlannedService{Name: name, Action: api.ActionUpdated, Fields: fields})
+			}
+		}
+	}
+	return list
+}
+
+// CompareNetworks lists the settings that differ between two versions of a network.
+func CompareNetworks(old, next api.NetworkSpec) []api.FieldChange {
+	of := func(n api.NetworkSpec) fields {
+		return networkFields(&api.Network{Internal: n.Internal, Encrypted: n.Encrypted})
+	}
+	return difference(of(old), of(next), strings.NewReplacer())
 }

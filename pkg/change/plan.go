@@ -14,6 +14,7 @@ import (
 type Input struct {
 	Snapshot *api.Snapshot
 	Now      time.Time
+	By       api.Author
 	// NewID returns a new unique identifier at each call.
 	NewID func() string
 	// Checks and Steps are those of the features.

@@ -23,8 +23,8 @@ func (e Steer) apply(p *Plan) error {
 	return nil
 }
 
-// byUser is the reason of an update's state that a user asked for.
-const byUser = "requested by a user"
+// ByUser is the reason of an update's state that a user asked for.
+const ByUser = "requested by a user"
 
 func steer(snap *api.Snapshot, svc *api.Service, action api.Steer, now time.Time) (*api.Service, api.Action, error) {
 	name, u := svc.Spec.Name, svc.Update
@@ -36,7 +36,7 @@ func steer(snap *api.Snapshot, svc *api.Service, action api.Steer, now time.Time
 		if u.IsRollback() && u.State != api.RollbackComplete {
 			return nil, "", api.Errorf(api.CodeConflict, "service %s is already rolling back (%s)", name, u.State)
 		}
-		next := svc.RolledBack(byUser, now)
+		next := svc.RolledBack(ByUser, now)
 		if next == nil {
 			return nil, "", api.Errorf(api.CodeConflict, "service %s has no earlier spec to roll back to%s", name, snap.InsteadOfRollback(svc))
 		}
@@ -48,9 +48,9 @@ func steer(snap *api.Snapshot, svc *api.Service, action api.Steer, now time.Time
 		case !u.Running():
 			return nil, "", api.Errorf(api.CodeConflict, "service %s is not being updated", name)
 		case u.IsRollback():
-			return svc.WithUpdate(api.RollbackPaused, byUser, now), api.ActionPaused, nil
+			return svc.WithUpdate(api.RollbackPaused, ByUser, now), api.ActionPaused, nil
 		}
-		return svc.WithUpdate(api.UpdatePaused, byUser, now), api.ActionPaused, nil
+		return svc.WithUpdate(api.UpdatePaused, ByUser, now), api.ActionPaused, nil
 	case api.SteerResume:
 		switch {
 		case u.Running():

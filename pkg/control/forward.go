@@ -184,7 +184,7 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request) {
 		rpc.WriteError(w, r, err)
 		return
 	}
-	r = r.WithContext(rpc.WithRead(r.Context(), rpc.ReadOf(r)))
+	r = r.WithContext(api.WithAuthor(rpc.WithRead(r.Context(), rpc.ReadOf(r)), s.authorOf(r)))
 	if caller.Role == api.RoleUser {
 		if s.Leads() { // another manager's list may be old
 			rpc.TellManagers(w, s.Replica.Snapshot().ManagerAddrs())

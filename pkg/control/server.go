@@ -54,6 +54,7 @@ func New(cfg Config) *Server {
 		Members: members.New(m, cfg.Sign), Settings: settings.New(m), Agents: agents.New(m),
 	}
 	s.Services, s.Attach = services.New(m, s.Images), attach.New(m, rpc.NewHandlerClient(s))
+	m.CheckDeploy = s.Services.CheckDeploy
 	s.finish = sync.OnceValue(s.refuseCalls)
 	for _, subject := range []interface{ Serve(*rpc.Mux) }{s.Services, s.Images, s.Resources, s.Attach, s.Observe, s.Members, s.Settings, s.Agents} {
 		subject.Serve(s.mux)

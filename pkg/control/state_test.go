@@ -17,6 +17,7 @@ import (
 	"github.com/orch-dev/orch/pkg/feature/backups"
 	"github.com/orch-dev/orch/pkg/feature/frontdoor"
 	"github.com/orch-dev/orch/pkg/feature/notify"
+	"github.com/orch-dev/orch/pkg/feature/releases"
 	"github.com/orch-dev/orch/pkg/feature/volumes"
 	"github.com/orch-dev/orch/pkg/feature/webui"
 	"github.com/orch-dev/orch/pkg/rpc"
@@ -51,7 +52,7 @@ func routed(name string, routes ...string) api.ServiceSpec {
 
 // features returns the features of a manager. Their parts for nodes do not run.
 func features() feature.List {
-	return feature.List{addresses.New(addresses.NewKeeper(addresses.Config{})), addresshooks.New(addresshooks.Config{}), volumes.New(volumes.Config{}), backups.New(backups.Config{}), frontdoor.New(frontdoor.Config{}), notify.New(notify.Config{}), webui.New(webui.Config{})}
+	return feature.List{addresses.New(addresses.NewKeeper(addresses.Config{})), addresshooks.New(addresshooks.Config{}), volumes.New(volumes.Config{}), backups.New(backups.Config{}), frontdoor.New(frontdoor.Config{}), notify.New(notify.Config{}), webui.New(webui.Config{}), releases.New()}
 }
 
 // callLocally calls a procedure as the user of the manager's socket.

@@ -1,6 +1,7 @@
 package feature
 
 import (
+	"context"
 	"io"
 	"log/slog"
 	"time"
@@ -22,6 +23,8 @@ type Manager struct {
 	Rand     io.Reader // for certificates and secrets
 	Now      func() time.Time
 	Log      *slog.Logger
+	// CheckDeploy asks the nodes about a request as a deploy does, and changes nothing. pkg/control sets it.
+	CheckDeploy func(context.Context, *api.DeployRequest) (warnings []string, err error)
 }
 
 // Timestamp returns the time in the form that survives encoding: without a zone and

@@ -11,7 +11,11 @@ import (
 
 // Plan says what edits would change. pkg/change decides what they mean, and whether they are allowed.
 func (m *Manager) Plan(snap *api.Snapshot, edits ...change.Edit) (*change.Plan, error) {
-	return change.Make(change.Input{Snapshot: snap, Now: m.Timestamp(), NewID: m.NewID, Checks: m.Features.Checks(), Steps: m.Features.Steps()}, edits...)
+	return change.Make(m.input(snap, api.Author{}), edits...)
+}
+
+func (m *Manager) input(snap *api.Snapshot, by api.Author) change.Input {
+	return change.Input{Snapshot: snap, Now: m.Timestamp(), By: by, NewID: m.NewID, Checks: m.Features.Checks(), Steps: m.Features.Steps()}
 }
 
 // Commit plans an edit and stores its changes as one Raft entry. Every procedure that changes services, stacks or
@@ -19,7 +23,7 @@ func (m *Manager) Plan(snap *api.Snapshot, edits ...change.Edit) (*change.Plan, 
 // (pkg/leader/loop.go), which creates the tasks and places them.
 func (m *Manager) Commit(ctx context.Context, edit change.Edit) (plan *change.Plan, index api.Index, err error) {
 	index, err = m.Replica.CommitPlan(ctx, func(snap *api.Snapshot) (changes []api.Change, err error) {
-		if plan, err = m.Plan(snap, edit); err != nil {
+		if plan, err = change.Make(m.input(snap, api.AuthorOf(ctx)), edit); err != nil {
 			return nil, err
 		}
 		return plan.Changes, nil

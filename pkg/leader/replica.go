@@ -68,9 +68,9 @@ func (r *Replica) during(ctx context.Context, term uint64) (leading context.Cont
 }
 
 // Commit proposes changes as one entry. It returns the entry's index once this manager has applied
-// it, or store.ErrConflict if a change is based on an old version of its object.
+// it, or store.ErrConflict if a change is based on an old version of its object. The entry names the context's author.
 func (r *Replica) Commit(ctx context.Context, changes []api.Change) (api.Index, error) {
-	data, err := store.Encode(changes)
+	data, err := store.EncodeBy(api.AuthorOf(ctx), changes)
 	if err != nil {
 		return 0, fmt.Errorf("encode %d changes: %w", len(changes), err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/orch-dev/orch/pkg/feature/backups"
 	"github.com/orch-dev/orch/pkg/feature/frontdoor"
 	"github.com/orch-dev/orch/pkg/feature/notify"
+	"github.com/orch-dev/orch/pkg/feature/releases"
 	"github.com/orch-dev/orch/pkg/feature/volumes"
 	"github.com/orch-dev/orch/pkg/feature/webui"
 	"github.com/orch-dev/orch/pkg/rpc"
@@ -33,6 +34,7 @@ func (m *member) listFeatures() feature.List {
 			Hostname: m.Hostname, Socket: filepath.Join(m.RunDir, SocketName), QuorumFile: filepath.Join(m.historyDir(), "quorum-notified.json"),
 		}),
 		webui.New(webui.Config{Hostname: m.Hostname, Socket: filepath.Join(m.RunDir, SocketName)}),
+		releases.New(), // last: it records the result of the other checks
 	}
 }
 

@@ -68,6 +68,7 @@ func Call[Req, Res any](ctx context.Context, c *Client, procedure string, req *R
 	client := connect.NewClient[Req, Res](c.http, baseURL+procedure, c.options()...)
 	request := connect.NewRequest(req)
 	setRead(ctx, request.Header())
+	setAuthor(ctx, request.Header())
 	res, err := client.CallUnary(ctx, request)
 	if err != nil {
 		return nil, clientError(err)

@@ -142,8 +142,9 @@ func (s *Server) ServeLocal(ctx context.Context, path, group string) error {
 	}
 	srv := s.server(func(w http.ResponseWriter, r *http.Request) {
 		r.Header.Del(callerHeader)
-		s.mux.ServeHTTP(w, withCaller(r, Caller{Local: true}))
+		s.mux.ServeHTTP(w, withAuthor(withCaller(r, Caller{Local: true}), localAuthor(r)))
 	})
+	srv.ConnContext = withProcess
 	srv.Protocols.SetUnencryptedHTTP2(true) // without pings: a suspended client keeps its connection
 	return serve(ctx, srv, l)
 }
@@ -219,7 +220,7 @@ func (s *Server) guard(next http.Handler) http.HandlerFunc {
 			WriteError(w, r, err)
 			return
 		}
-		next.ServeHTTP(w, withCaller(r, caller))
+		next.ServeHTTP(w, withAuthor(withCaller(r, caller), remoteAuthor(r)))
 	}
 }
 

@@ -143,6 +143,7 @@ var rules = map[string]rule{
 	"pkg/feature/notify":       {ours: feature("pkg/feature/notify/news", "pkg/feature/notify/send", "pkg/overview"), outside: []string{"github.com/google/renameio"}},
 	"pkg/feature/notify/news":  {pure: true, ours: []string{"pkg/api", "pkg/doctor", "pkg/overview", "pkg/plain"}},
 	"pkg/feature/notify/send":  {ours: []string{"pkg/api", "pkg/feature/notify/news"}, outside: []string{"github.com/emersion"}},
+	"pkg/feature/releases":     {ours: feature()},
 	"pkg/feature/volumes":      {ours: feature(), outside: []string{"github.com/docker/go-units"}},
 	"pkg/feature/webui":        {ours: feature("pkg/ui")},
 

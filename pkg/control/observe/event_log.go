@@ -197,6 +197,8 @@ func networkEvents(before *api.Network, c *api.Change, emit func(what, why strin
 		emit("removed", "")
 	case before == nil:
 		emit("created", "")
+	case n.Removing && !before.Removing: // the leader removes the network later, and that event has no author
+		emit("removing", "")
 	case before.Internal != n.Internal || before.Encrypted != n.Encrypted:
 		emit("updated", "")
 	}

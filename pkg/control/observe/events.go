@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -88,7 +89,7 @@ func eventsOf(snap *api.Snapshot, deltas []store.Delta, now time.Time) *api.Even
 			if before == nil {
 				before = &api.Change{}
 			}
-			event := api.ClusterEvent{At: now, Kind: c.Ref().Kind, ID: c.Ref().ID}
+			event := api.ClusterEvent{At: now, Kind: c.Ref().Kind, ID: c.Ref().ID, By: d.By}
 			emit := func(what, why string) {
 				event.What, event.Why = what, why
 				message.Events = append(message.Events, event)
@@ -116,7 +117,7 @@ func eventsOf(snap *api.Snapshot, deltas []store.Delta, now time.Time) *api.Even
 			case c.Network != nil:
 				event.Name, event.Stack = c.Network.Name, c.Network.Stack
 				networkEvents(before.Network, &c, emit)
-			case c.File != nil && c.File.Class != api.ClassDoorKey: // users know nothing of such keys
+			case c.File != nil && c.File.Class != api.ClassDoorKey && c.File.Class != api.ClassRelease: // users know nothing of these files
 				event.Kind, event.Name, event.Stack = api.Kind(c.File.Class), c.File.Name, c.File.Stack
 				fileEvents(before.File, &c, emit)
 			}
@@ -140,6 +141,9 @@ func nodeEvents(before, n *api.Node, emit func(what, why string)) {
 	}
 	if n.Role != before.Role {
 		emit(map[api.Role]string{api.RoleManager: "promoted", api.RoleWorker: "demoted"}[n.Role], "")
+	}
+	if !maps.Equal(n.Labels, before.Labels) {
+		emit("updated", "its labels")
 	}
 }
 

@@ -21,6 +21,12 @@ func (s *Server) Deploy(ctx context.Context, req *api.DeployRequest) (*api.Deplo
 	return &api.DeployResponse{Index: index, Services: serviceChanges(plan), Warnings: warnings}, nil
 }
 
+// CheckDeploy asks the nodes whether they can run a request that the cluster has made itself.
+func (s *Server) CheckDeploy(ctx context.Context, req *api.DeployRequest) (warnings []string, err error) {
+	p, _, err := s.askNodesFor(ctx, req)
+	return p.warnings, err
+}
+
 func serviceChanges(plan *change.Plan) (list []api.ServiceChange) {
 	for _, o := range plan.Outcomes {
 		done := api.ServiceChange{Name: o.Service.Spec.Name, Action: string(o.Action)}

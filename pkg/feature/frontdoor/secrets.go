@@ -85,7 +85,7 @@ func (s server) awaitDoorChange(ctx context.Context, node api.NodeID, after api.
 func concernsDoor(d store.Delta, node api.NodeID) bool {
 	for i, c := range d.Changes {
 		switch {
-		case c.File != nil && c.File.Class != api.ClassConfig,
+		case c.File != nil && c.File.Class != api.ClassConfig && c.File.Class != api.ClassRelease,
 			c.Task != nil && c.Task.Spec.Door && c.Task.NodeID == node,
 			c.Node != nil && c.Node.ID == node && c.Delete:
 			return true

@@ -1,0 +1,147 @@
+package releases
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/orchestrator"
+)
+
+// step is the leader's part. It reads only the labels of releases.
+func step(snap *api.Snapshot, now time.Time, _ func() string) ([]api.Change, time.Time) {
+	all := histories(snap)
+	changes, wake := settle(snap, all, now)
+	return append(changes, planCopies(snap, all)...), wake
+}
+
+// settle records the outcome of each stack's last release. It also ends the history of a stack that an older
+// leader has removed.
+func settle(snap *api.Snapshot, all map[string]history, now time.Time) (changes []api.Change, wake time.Time) {
+	exists := make(map[string]bool)
+	for _, svc := range snap.Services {
+		exists[svc.Stack] = true
+	}
+	tasks := sync.OnceValue(func() map[api.ServiceID][]*api.Task { return tasksByService(snap) })
+	for _, stack := range api.SortedKeys(all) {
+		switch last := all[stack].last(); {
+		case !exists[stack]:
+			changes = append(changes, all[stack].removal()...)
+		case last.open():
+			next, again := last.judged(snap, tasks(), now)
+			if wake = earlier(wake, again); next != last {
+				changes = append(changes, api.Change{File: next.File})
+			}
+		}
+	}
+	return changes, wake
+}
+
+func tasksByService(snap *api.Snapshot) map[api.ServiceID][]*api.Task {
+	tasks := make(map[api.ServiceID][]*api.Task)
+	for _, t := range snap.Tasks {
+		tasks[t.ServiceID] = append(tasks[t.ServiceID], t)
+	}
+	return tasks
+}
+
+// earlier returns the earlier of two times. Zero means never.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
+}
+
+// open reports whether the outcome of a stack's last release may change. A failed release succeeds after all
+// when its cause is fixed.
+func (s stored) open() bool {
+	return s.outcome() == api.ReleaseRunning || s.outcome() == api.ReleaseFailed
+}
+
+// verdict is the outcome of a release, or of its part for one service.
+type verdict struct {
+	outcome api.ReleaseOutcome
+	why     string
+	again   time.Time // when it may change although the state does not; zero: never
+}
+
+// severity orders the outcomes of services. The most severe one is the release's.
+var severity = map[api.ReleaseOutcome]int{api.ReleaseRunning: 1, api.ReleaseFailed: 2, api.ReleaseRolledBack: 3}
+
+// judged returns the release with its present outcome, which is s if that has not changed.
+func (s stored) judged(snap *api.Snapshot, tasks map[api.ServiceID][]*api.Task, now time.Time) (_ stored, again time.Time) {
+	worst := verdict{outcome: api.ReleaseSucceeded}
+	for _, svc := range find.Services(snap, s.Labels[labelStack]) {
+		v := s.judge(snap, svc, tasks[svc.ID], now)
+		if again = earlier(again, v.again); severity[v.outcome] > severity[worst.outcome] {
+			worst = v
+			if v.why != "" {
+				worst.why = shortened(svc.Spec.Name + ": " + v.why)
+			}
+		}
+	}
+	if worst.outcome == s.outcome() || worst.outcome == api.ReleaseRunning {
+		return s, again
+	}
+	return s.with(worst), again
+}
+
+// judge returns the release's outcome for a service. A service that the release has not changed counts only
+// while it is being updated.
+func (s stored) judge(snap *api.Snapshot, svc *api.Service, tasks []*api.Task, now time.Time) verdict {
+	u := svc.Update
+	switch {
+	case u.IsRollback() && s.Meta.Created != 0 && u.Undoes >= s.Meta.Created:
+		return verdict{outcome: api.ReleaseRolledBack, why: firstLine(u.Message)}
+	case u.Paused() && u.Message != change.ByUser:
+		return verdict{outcome: api.ReleaseFailed, why: firstLine(u.Message)}
+	case u.Paused() || u.Running():
+		return verdict{outcome: api.ReleaseRunning}
+	case svc.UpdatedAt.Before(s.CreatedAt) && (u == nil || u.Since.Before(s.CreatedAt)):
+		return verdict{outcome: api.ReleaseSucceeded}
+	}
+	return judgeTasks(snap, svc, tasks, s.CreatedAt.Add(svc.Spec.Deadline()), now)
+}
+
+// judgeTasks returns the outcome for a service that is not being updated. Its tasks must be ready when due.
+func judgeTasks(snap *api.Snapshot, svc *api.Service, tasks []*api.Task, due, now time.Time) verdict {
+	done, gaveUp := orchestrator.Ended(snap, svc, tasks)
+	if gaveUp || orchestrator.CrashLoops(svc, tasks, now) > 0 {
+		return verdict{outcome: api.ReleaseFailed, why: "its tasks fail"}
+	}
+	active, ready := 0, 0
+	for _, t := range tasks {
+		if t.Desired == api.DesiredRun && !t.Status.State.Terminal() {
+			active++
+			if t.SpecVersion == svc.SpecVersion && t.Endpoint.State == api.EndpointReady && !svc.Spec.Mode.Job() {
+				ready++
+			}
+		}
+	}
+	wanted := svc.Spec.Replicas
+	if svc.Spec.Mode.Global() {
+		wanted = max(active+done, min(1, len(find.Candidates(snap, &svc.Spec))))
+	}
+	switch left := orchestrator.MonitorLeft(svc, tasks, now); {
+	case ready+done >= wanted && left <= 0:
+		return verdict{outcome: api.ReleaseSucceeded}
+	case ready+done >= wanted:
+		return verdict{outcome: api.ReleaseRunning, again: now.Add(left)}
+	case svc.Spec.Mode.Job(): // it may take any time
+		return verdict{outcome: api.ReleaseRunning}
+	case due.After(now):
+		return verdict{outcome: api.ReleaseRunning, again: due}
+	}
+	return verdict{outcome: api.ReleaseFailed, why: fmt.Sprintf("%d of %d tasks are ready after %v", ready, wanted, svc.Spec.Deadline())}
+}
+
+// firstLine leaves out a task's output.
+func firstLine(text string) string {
+	line, _, _ := strings.Cut(text, "\n")
+	return line
+}

@@ -1,0 +1,124 @@
+// Package releases is the feature that keeps the history of each stack, and returns a stack to an earlier release.
+//
+//	stored.go    the form of a release in the state
+//	record.go    adds a release to a user's change
+//	outcome.go   the leader's step, which records how a release has ended; copies.go keeps old secrets and configs
+//	rollback.go  turns a release into a deploy; routes.go decides about its routes
+//	diff.go      compares two releases
+//	images.go    asks the nodes for the images of releases
+package releases
+
+import (
+	"context"
+	"slices"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/feature"
+	"github.com/orch-dev/orch/pkg/rpc"
+)
+
+// New returns the feature. It must be the last of a list.
+func New() feature.Feature {
+	return feature.Feature{
+		Name:  "releases",
+		Check: record,
+		Plan:  step,
+		ServeManager: func(mux *rpc.Mux, m *feature.Manager) {
+			s := server{m}
+			rpc.Serve(mux, api.CallReleases, s.list)
+			rpc.Serve(mux, api.CallDiffReleases, s.diff)
+			rpc.Serve(mux, api.CallPlanRollBack, s.planRollBack)
+			rpc.Serve(mux, api.CallRollBackStack, s.rollBack)
+		},
+	}
+}
+
+// List returns the releases of all stacks, sorted by stack and number. It does not set CannotReturn.
+func List(snap *api.Snapshot) ([]api.Release, error) {
+	return slices.Concat(api.Sorted(histories(snap))...).releases()
+}
+
+// server answers the managers' procedures.
+type server struct{ *feature.Manager }
+
+// state includes the leader's next step, so that a command after a deploy sees the deploy's outcome.
+func (s server) state() *api.Snapshot {
+	snap := s.Replica.Snapshot()
+	outcomes, _ := settle(snap, histories(snap), s.Timestamp())
+	return snap.With(outcomes)
+}
+
+func (s server) list(ctx context.Context, req *api.ReleasesRequest) (*api.ReleaseList, error) {
+	snap := s.state()
+	all := histories(snap)
+	wanted := slices.Concat(api.Sorted(all)...)
+	if req.Stack != "" {
+		if err := checkStack(snap, req.Stack); err != nil {
+			return nil, err
+		}
+		wanted = all[req.Stack]
+	}
+	list, err := wanted.releases()
+	if err != nil || !req.Check {
+		return &api.ReleaseList{Releases: list}, err
+	}
+	gone := s.goneImages(ctx, snap, list...)
+	for i := range list {
+		r := &list[i]
+		_, err := planRollback(snap, &api.RollBackStackRequest{Stack: r.Stack, To: r.Number})
+		if err == nil {
+			err = gone.check(r)
+		}
+		if err != nil {
+			r.CannotReturn = err.Error()
+		}
+	}
+	return &api.ReleaseList{Releases: list}, nil
+}
+
+func (s server) diff(_ context.Context, req *api.ReleaseDiffRequest) (*api.ReleaseDiff, error) {
+	return diff(s.Replica.Snapshot(), req)
+}
+
+// prepare plans a rollback, and asks the nodes whether they can run it.
+func (s server) prepare(ctx context.Context, snap *api.Snapshot, req *api.RollBackStackRequest) (*rollback, error) {
+	back, err := planRollback(snap, req)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.goneImages(ctx, snap, back.target).check(&back.target); err != nil {
+		return nil, err
+	}
+	warnings, err := s.CheckDeploy(ctx, back.DeployRequest)
+	back.warnings = append(back.warnings, warnings...)
+	return back, err
+}
+
+func (s server) planRollBack(ctx context.Context, req *api.RollBackStackRequest) (*api.Plan, error) {
+	snap := s.state()
+	back, err := s.prepare(ctx, snap, req)
+	if err != nil {
+		return nil, err
+	}
+	plan, err := s.Plan(snap, back.Deploy)
+	if err != nil {
+		return nil, err
+	}
+	return back.describe(plan), nil
+}
+
+func (s server) rollBack(ctx context.Context, req *api.RollBackStackRequest) (*api.DeployResponse, error) {
+	back, err := s.prepare(ctx, s.state(), req)
+	if err != nil {
+		return nil, err
+	}
+	plan, index, err := s.Commit(ctx, back.Deploy)
+	if err != nil {
+		return nil, err
+	}
+	res := &api.DeployResponse{Index: index, RollbackTo: back.RollbackTo, Warnings: back.describe(plan).Warnings}
+	for _, o := range plan.Outcomes {
+		res.Services = append(res.Services, api.ServiceChange{Name: o.Service.Spec.Name, Action: string(o.Action)})
+	}
+	return res, nil
+}

@@ -1,0 +1,183 @@
+package releases
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/find"
+)
+
+// rollback is the deploy that returns a stack to a release.
+type rollback struct {
+	change.Deploy
+	snap     *api.Snapshot
+	present  int // the number of the last release
+	target   api.Release
+	warnings []string
+}
+
+// planRollback turns a release into a deploy. It does not know whether the images still exist.
+func planRollback(snap *api.Snapshot, req *api.RollBackStackRequest) (*rollback, error) {
+	h, err := historyOf(snap, req.Stack)
+	if err != nil {
+		return nil, err
+	}
+	at, err := h.target(req)
+	if err != nil {
+		return nil, err
+	}
+	var c content
+	b := &rollback{snap: snap, present: h.last().number()}
+	if b.target, err = h[at].read(&c); err != nil {
+		return nil, err
+	}
+	b.Deploy = change.Deploy{
+		RollbackTo: b.target.Number, Basis: snap,
+		DeployRequest: &api.DeployRequest{Stack: req.Stack, Message: req.Message, Prune: true, Resolve: api.ResolveNever}, // the pins stay
+	}
+	routes, err := b.routes(h[at:], c.Services)
+	if err != nil {
+		return nil, err
+	}
+	b.addServices(c.Services, routes)
+	b.addNetworks(c.Networks)
+	return b, b.addFiles(c.Files)
+}
+
+// target returns the place of the release that a request means. By default that is the last successful release
+// before the present one. A rollback stands for the release that it has restored, so a second one goes further back.
+func (h history) target(req *api.RollBackStackRequest) (int, error) {
+	if req.To != 0 {
+		return h.index(req.To)
+	}
+	list, err := h.releases()
+	if err != nil {
+		return 0, err
+	}
+	present := h.last().number()
+	for at, r := range slices.Backward(list) {
+		switch {
+		case r.Number == present && r.RollbackTo != 0 && r.Outcome != api.ReleaseFailed:
+			present = r.RollbackTo
+		case r.Number < present && r.Outcome == api.ReleaseSucceeded:
+			return at, nil
+		}
+	}
+	return 0, api.Errorf(api.CodeConflict, "stack %[1]s has no successful release before release %[2]d: choose one with --to (see `orch stack history %[1]s`)", req.Stack, present)
+}
+
+func (b *rollback) warn(format string, args ...any) {
+	b.warnings = append(b.warnings, fmt.Sprintf(format, args...))
+}
+
+// addServices adds the release's services, with today's credentials and the scale that a user has set by hand.
+func (b *rollback) addServices(specs []api.ServiceSpec, routes map[string][]api.HTTPRoute) {
+	services := find.Services(b.snap, b.Stack)
+	for _, old := range specs {
+		today := old
+		if at := slices.IndexFunc(services, func(svc *api.Service) bool { return svc.Spec.Name == old.Name }); at >= 0 {
+			svc := services[at]
+			if today = svc.Spec; svc.Deployed != nil && svc.Deployed.Replicas != svc.Spec.Replicas {
+				b.KeepReplicas = append(b.KeepReplicas, old.Name)
+			}
+		} else {
+			for _, other := range services {
+				old.Task.RegistryAuth = change.Credentials(old.Task.RegistryAuth, old.Task.Image, other)
+			}
+		}
+		today.HTTP = routes[old.Name]
+		b.Services = append(b.Services, today.BackTo(&old))
+	}
+}
+
+// addNetworks adds the release's networks. A network that exists keeps today's settings, such as its encryption.
+func (b *rollback) addNetworks(networks []api.NetworkSpec) {
+	for _, n := range networks {
+		if today := b.snap.NetworkByName(n.Name); today != nil {
+			n.Internal, n.Encrypted = today.Internal, today.Encrypted
+		}
+		b.Networks = append(b.Networks, n)
+	}
+}
+
+// addFiles adds the release's secrets and configs. Today's content stands in for a file that does not belong to the
+// stack, that a route uses, or whose old content is gone.
+func (b *rollback) addFiles(versions []version) error {
+	guards := make(map[string]bool)
+	for _, svc := range b.snap.Services {
+		for _, name := range svc.Spec.RouteSecrets() {
+			guards[name] = true
+		}
+	}
+	for i := range b.Services {
+		for _, name := range b.Services[i].RouteSecrets() {
+			guards[name] = true
+		}
+	}
+	for _, v := range versions {
+		old, today := dataOf(b.snap, v.ID), b.snap.FileByName(v.Class, v.Name)
+		if today != nil && !v.External && today.Stack != "" && today.Stack != b.Stack {
+			return api.Errorf(api.CodeConflict, "release %d needs the %s %s, whose name now belongs to stack %s", b.RollbackTo, v.Class, v.Name, today.Stack)
+		}
+		own := !v.External && old != nil && (today == nil || today.Stack == b.Stack)
+		switch {
+		case own && (v.Class != api.ClassSecret || !guards[v.Name]):
+			v.Data = old.Data
+		case today == nil:
+			return api.Errorf(api.CodeNotFound, "release %[1]d needs the %[2]s %[3]s, which was removed: create it again with `orch %[2]s create %[3]s FILE`", b.RollbackTo, v.Class, v.Name)
+		case old != nil && bytes.Equal(old.Data, today.Data):
+			v.External = true
+		case own:
+			v.External = true
+			b.warn("secret %s keeps today's content, because a route uses it", v.Name)
+		default:
+			v.External = true
+			b.warn("%s %s keeps today's content: the history does not have its content of release %d", v.Class, v.Name, b.RollbackTo)
+		}
+		if !slices.ContainsFunc(b.Files, func(f api.FileSpec) bool { return f.Class == v.Class && f.Name == v.Name }) {
+			b.Files = append(b.Files, v.FileSpec)
+		}
+	}
+	return nil
+}
+
+// describe returns the plan for users. It names the secrets and configs that go back, and the jobs that run.
+func (b *rollback) describe(p *change.Plan) *api.Plan {
+	plan := p.Describe()
+	objects := []api.PlannedObject{{
+		Kind: "stack", Name: b.Stack, Action: api.ActionGoesBack,
+		Fields: []api.FieldChange{{Field: "release", From: strconv.Itoa(b.present), To: strconv.Itoa(b.RollbackTo)}},
+	}}
+	for _, o := range plan.Objects {
+		if o.Kind == string(api.KindNetwork) {
+			objects = append(objects, o)
+		}
+	}
+	inUse := contentOf(p.Before(), b.Stack).Files
+	for _, f := range b.Files {
+		same := func(v version) bool {
+			today := p.Before().Files[v.ID]
+			return v.Class == f.Class && v.Name == f.Name && today != nil && bytes.Equal(today.Data, f.Data)
+		}
+		if !f.External && !slices.ContainsFunc(inUse, same) {
+			objects = append(objects, api.PlannedObject{Kind: string(f.Class), Name: f.Name, Action: api.ActionGoesBack})
+		}
+	}
+	warnings := slices.Clone(b.warnings)
+	for _, o := range p.Outcomes {
+		name := o.Service.Spec.Name
+		starts := slices.ContainsFunc(plan.Steps, func(s api.Step) bool { return s.Service == name && s.Verb == api.StepStart })
+		switch {
+		case o.Action == api.ActionRemoved:
+			warnings = append(warnings, fmt.Sprintf("service %s is removed, because release %d does not have it; its named volumes stay", name, b.RollbackTo))
+		case starts && (o.Service.Spec.Mode.Job() || len(p.After().Awaiting(o.Service)) > 0):
+			objects = append(objects, api.PlannedObject{Kind: "job", Name: name, Action: api.ActionRuns})
+		}
+	}
+	plan.Objects, plan.Warnings = objects, append(warnings, plan.Warnings...)
+	return plan
+}

@@ -1,0 +1,162 @@
+package releases
+
+import (
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/find"
+)
+
+// A release is one api.File of the class api.ClassRelease. Its data are two compressed JSON values: the api.Release,
+// then the content. Its labels have all that the leader reads in each step. File.Stack is empty, because the leader
+// removes the unused files of a stack.
+const (
+	labelStack   = "stack"
+	labelNumber  = "number"
+	labelOutcome = "outcome"
+	labelWhy     = "why"
+	labelFiles   = "files" // IDs of the stack's secrets and configs in the release, separated by spaces
+)
+
+// content is what a rollback restores.
+type content struct {
+	Services []api.ServiceSpec `json:"services"` // by name, without credentials
+	Networks []api.NetworkSpec `json:"networks,omitempty"`
+	Files    []version         `json:"files,omitempty"`
+}
+
+// version names a version of a secret or config. It has no data.
+type version struct {
+	api.FileSpec
+	ID api.FileID `json:"id"`
+}
+
+// stored is a release in the state.
+type stored struct{ *api.File }
+
+// store returns a new release.
+func store(r *api.Release, c *content) (stored, error) {
+	var data bytes.Buffer
+	zip := gzip.NewWriter(&data)
+	values := json.NewEncoder(zip)
+	if err := errors.Join(values.Encode(r), values.Encode(c), zip.Close()); err != nil {
+		return stored{}, fmt.Errorf("encode release %d of stack %s: %w", r.Number, r.Stack, err)
+	}
+	var own []string
+	for _, f := range c.Files {
+		if !f.External {
+			own = append(own, string(f.ID))
+		}
+	}
+	name := r.Stack + "/" + strconv.Itoa(r.Number)
+	return stored{&api.File{
+		ID: api.FileID("release/" + name), Class: api.ClassRelease, Name: name, Data: data.Bytes(), CreatedAt: r.At, UpdatedAt: r.At,
+		Labels: map[string]string{labelStack: r.Stack, labelNumber: strconv.Itoa(r.Number), labelFiles: strings.Join(own, " ")},
+	}}.with(verdict{outcome: api.ReleaseRunning}), nil
+}
+
+func (s stored) number() int {
+	n, _ := strconv.Atoi(s.Labels[labelNumber])
+	return n
+}
+
+func (s stored) outcome() api.ReleaseOutcome { return api.ReleaseOutcome(s.Labels[labelOutcome]) }
+
+// with returns the release with another outcome.
+func (s stored) with(v verdict) stored {
+	next := *s.File
+	next.Labels = maps.Clone(s.Labels)
+	next.Labels[labelOutcome], next.Labels[labelWhy] = string(v.outcome), v.why
+	return stored{&next}
+}
+
+// read decodes the release, and its content unless c is nil.
+func (s stored) read(c *content) (r api.Release, _ error) {
+	zip, err := gzip.NewReader(bytes.NewReader(s.Data))
+	if err == nil {
+		values := json.NewDecoder(zip)
+		if err = values.Decode(&r); err == nil && c != nil {
+			err = values.Decode(c)
+		}
+	}
+	if err != nil {
+		return r, fmt.Errorf("read release %s: %w", s.Name, err)
+	}
+	r.Outcome, r.Why = s.outcome(), s.Labels[labelWhy]
+	return r, nil
+}
+
+// history has releases, oldest first.
+type history []stored
+
+// histories returns the releases by stack.
+func histories(snap *api.Snapshot) map[string]history {
+	all := make(map[string]history)
+	for _, f := range snap.Files {
+		if f.Class == api.ClassRelease && f.Labels[labelNumber] != "" {
+			all[f.Labels[labelStack]] = append(all[f.Labels[labelStack]], stored{f})
+		}
+	}
+	for _, h := range all {
+		slices.SortFunc(h, func(a, b stored) int { return cmp.Compare(a.number(), b.number()) })
+	}
+	return all
+}
+
+// historyOf returns the releases of a stack that a user names. There is at least one.
+func historyOf(snap *api.Snapshot, stack string) (history, error) {
+	if err := checkStack(snap, stack); err != nil {
+		return nil, err
+	}
+	h := histories(snap)[stack]
+	if len(h) == 0 {
+		return nil, api.Errorf(api.CodeNotFound, "stack %s has no releases: an older version of orch has deployed it. Its history begins with its next change", stack)
+	}
+	return h, nil
+}
+
+func checkStack(snap *api.Snapshot, stack string) error {
+	if stack == "" || len(find.Services(snap, stack)) == 0 {
+		return find.NoStack(stack)
+	}
+	return nil
+}
+
+func (h history) last() stored { return h[len(h)-1] }
+
+// index returns the place of a release that a user names.
+func (h history) index(number int) (int, error) {
+	at := slices.IndexFunc(h, func(s stored) bool { return s.number() == number })
+	if at < 0 {
+		return 0, api.Errorf(api.CodeNotFound, "stack %[1]s has no release %[2]d: it has the releases %[3]d to %[4]d (see `orch stack history %[1]s`)",
+			h[0].Labels[labelStack], number, h[0].number(), h.last().number())
+	}
+	return at, nil
+}
+
+func (h history) releases() ([]api.Release, error) {
+	list := make([]api.Release, len(h))
+	for i, s := range h {
+		var err error
+		if list[i], err = s.read(nil); err != nil {
+			return nil, err
+		}
+	}
+	return list, nil
+}
+
+func (h history) removal() (changes []api.Change) {
+	for _, s := range h {
+		changes = append(changes, api.DeleteFile(s.File))
+	}
+	return changes
+}
