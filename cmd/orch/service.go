@@ -22,6 +22,7 @@ func newServiceCommand(c *cli.Daemon) *cobra.Command {
 		newSteerCommand(c, api.SteerRollback, "Revert a service to its spec before the last update"),
 		newSteerCommand(c, api.SteerPause, "Pause the update of a service"),
 		newSteerCommand(c, api.SteerResume, "Resume the paused update of a service"),
+		newSteerCommand(c, api.SteerPromote, "Accept the canary of a service, and update its other tasks"),
 		newServiceRemoveCommand(c))
 	return cmd
 }

@@ -34,6 +34,9 @@ func prettyService(s *api.ServiceEntry) inspect.Page {
 	addPlacement(&p, &spec.Placement)
 	addRules(&p, "Update config", spec.Update)
 	addRules(&p, "Rollback config", spec.Rollback)
+	if spec.Canary != nil {
+		p.Add(0, "Canary", spec.Canary.String())
+	}
 	addContainer(&p, &spec.Task)
 	addResources(&p, &spec.Task)
 	p.Add(0, "Networks", strings.Join(spec.Networks, ", "))

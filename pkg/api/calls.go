@@ -222,6 +222,8 @@ type ServiceStatus struct {
 	GaveUp      bool          `json:"gaveUp,omitempty"`      // a task failed, and the restart policy allows no other
 	CrashLoops  int           `json:"crashLoops,omitempty"`  // slots whose tasks fail again and again, even if one runs now
 	Update      *UpdateStatus `json:"update,omitempty"`      // the last; nil: none
+	// Canary is nil unless the update waits for the promotion of its canary.
+	Canary *CanaryStatus `json:"canary,omitempty"`
 	// Awaiting names the services that wait for this one to complete. It is set only with GaveUp.
 	Awaiting []string `json:"awaiting,omitempty"`
 }
@@ -390,6 +392,7 @@ const (
 	SteerRollback Steer = "rollback"
 	SteerPause    Steer = "pause"
 	SteerResume   Steer = "resume"
+	SteerPromote  Steer = "promote" // go on after the canary
 )
 
 // Listeners are the addresses and ports on which a node's own processes listen.

@@ -35,6 +35,8 @@ func (c *Change) Format() Format {
 		return max(FormatRecords, c.Record.Format)
 	case svc != nil && (svc.hasBackups() || svc.Spec.OnAddressChange != nil):
 		return FormatRecords
+	case svc != nil && svc.hasCanary():
+		return FormatRecords
 	case svc != nil && svc.hasAccessRules():
 		return FormatAccess
 	case svc != nil && (routed(&svc.Spec) || routed(svc.Previous) || routed(svc.Deployed)),

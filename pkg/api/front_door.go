@@ -91,6 +91,8 @@ type DoorBackend struct {
 	Here bool       `json:"here,omitempty"` // on the same node
 	// Draining tasks answer the requests that they have, and get no new ones.
 	Draining bool `json:"draining,omitempty"`
+	// Percent is the share of the requests that a canary gets; 0: the task is no canary.
+	Percent int `json:"percent,omitempty"`
 	// Ports replace those of the routes: 0, and the ports of another version of the service than the task's.
 	Ports map[uint16]uint16 `json:"ports,omitempty"`
 }

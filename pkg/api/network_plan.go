@@ -100,7 +100,7 @@ type Frontend struct {
 type Backend struct {
 	Addr netip.Addr
 	Port uint16 // 0 behind a virtual IP: the client's destination port
-	// Weight is relative to the other backends, 1 to 256. A backend with 0 keeps its flows and gets
+	// Weight is relative to the other backends. A backend with 0 keeps its flows and gets
 	// new ones only if no other backend serves.
 	Weight   uint16
 	Draining bool // keeps its flows, gets no new ones

@@ -32,6 +32,7 @@ const (
 	ActionPaused         Action = "paused"
 	ActionAlreadyPaused  Action = "already paused"
 	ActionResumed        Action = "resumed"
+	ActionPromoted       Action = "promoted"
 	ActionAlreadyRunning Action = "already running"
 )
 

@@ -122,6 +122,8 @@ type ServiceSpec struct {
 	OnAddressChange *AddressHook `json:"onAddressChange,omitempty"`
 	// FailOnErrors: an update has failed if its new tasks fail clearly more clients than the old ones.
 	FailOnErrors bool `json:"failOnErrors,omitempty"`
+	// Canary is nil unless updates begin with a canary. A change restarts no task.
+	Canary *Canary `json:"canary,omitempty"`
 
 	Placement Placement     `json:"placement"`
 	Update    UpdateConfig  `json:"update"`

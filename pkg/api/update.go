@@ -64,6 +64,8 @@ type UpdateStatus struct {
 	// Since is the start or the last resumption. Earlier failures do not count.
 	Since   time.Time `json:"since"`
 	EndedAt time.Time `json:"endedAt,omitzero"`
+	// Canary: the update has not got past its canary; see Service.InCanary.
+	Canary bool `json:"canary,omitempty"`
 	// Undoes is the service's Meta.Modified before a rollback began; 0 for an update.
 	Undoes Index `json:"undoes,omitempty"`
 	// Restarts: the update only restarts the tasks. Service.Previous is still the spec before the last real one.
@@ -135,14 +137,13 @@ func (s *Service) WithSpec(spec ServiceSpec, now time.Time) *Service {
 		previous := s.Spec
 		next.Previous = &previous
 	}
-	next.Update = &UpdateStatus{State: UpdateRunning, StartedAt: now, Since: now, Restarts: restarts}
+	next.Update = &UpdateStatus{State: UpdateRunning, StartedAt: now, Since: now, Restarts: restarts, Canary: s.startsCanary(spec)}
 	return &next
 }
 
 // differsByForce reports whether next replaces the tasks only because it forces an update.
 func (s *ServiceSpec) differsByForce(next ServiceSpec) bool {
-	next.Task.Forced = s.Task.Forced
-	return s.Mode == next.Mode && s.SameTasks(&next) && s.SameConstraints(&next)
+	return s.Mode == next.Mode && s.sameButForced(next) && s.SameConstraints(&next)
 }
 
 // unfinished reports whether an update that is no rollback runs or is paused.

@@ -177,6 +177,9 @@ func (s *ServiceSpec) ValidateUpdates() error {
 	if s.ProgressDeadline < 0 {
 		return Errorf(CodeInvalid, "service %s: the progress deadline is negative", s.Name)
 	}
+	if problem := s.CanaryProblem(); problem != "" {
+		return Errorf(CodeInvalid, "service %s: %s; leave out x-orch.canary", s.Name, problem)
+	}
 	if problem := s.Update.problem(false); problem != "" {
 		return Errorf(CodeInvalid, "service %s, update: %s", s.Name, problem)
 	}

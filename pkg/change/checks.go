@@ -20,6 +20,7 @@ func (p *Plan) check() error {
 		checkEncryption(p.after, specsOf(p.ChangedIn(networking, Ports, Routes, placement, p.onChangedNetwork))),
 		checkNetworkModes(p.after, specsOf(p.ChangedIn(networking))),
 		checkSidecars(p.after, p.ChangedIn(replicas, networking)),
+		p.checkCanaries(),
 	)
 	if err != nil {
 		return err

@@ -60,7 +60,7 @@ var composeKeys = [][2]string{
 	{"task.container.", ""}, {"task.", ""},
 	{"replicas", "deploy.replicas"}, {"mode", "deploy.mode"}, {"labels", "deploy.labels"}, {"placement", "deploy.placement"},
 	{"update", "deploy.update_config"}, {"rollback", "deploy.rollback_config"}, {"restart", "deploy.restart_policy"},
-	{"endpointMode", "deploy.endpoint_mode"}, {"onAddressChange", "x-orch.on_address_change"},
+	{"canary", "x-orch.canary"}, {"endpointMode", "deploy.endpoint_mode"}, {"onAddressChange", "x-orch.on_address_change"},
 }
 
 func specFields(spec *api.ServiceSpec) fields {

@@ -7,7 +7,7 @@ import (
 	"github.com/orch-dev/orch/pkg/find"
 )
 
-// Steer pauses, resumes or rolls back a service's update.
+// Steer pauses, resumes, promotes or rolls back a service's update.
 type Steer struct{ *api.SteerRequest }
 
 func (e Steer) apply(p *Plan) error {
@@ -61,6 +61,14 @@ func steer(snap *api.Snapshot, svc *api.Service, action api.Steer, now time.Time
 			return svc.WithUpdate(api.RollbackRunning, u.Message, now), api.ActionResumed, nil
 		}
 		return svc.WithUpdate(api.UpdateRunning, "", now), api.ActionResumed, nil
+	case api.SteerPromote:
+		switch {
+		case !svc.InCanary():
+			return nil, "", api.Errorf(api.CodeConflict, "service %s has no canary that waits: an update starts one if the service has x-orch.canary", name)
+		case u.Paused():
+			return nil, "", api.Errorf(api.CodeConflict, "the update of service %[1]s is paused (%[2]s): first run `orch service resume %[1]s`", name, u.Message)
+		}
+		return svc.Promoted(now), api.ActionPromoted, nil
 	}
-	return nil, "", api.Errorf(api.CodeInvalid, "unknown action %q: use pause, resume or rollback", action)
+	return nil, "", api.Errorf(api.CodeInvalid, "unknown action %q: use pause, resume, promote or rollback", action)
 }

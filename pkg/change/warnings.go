@@ -48,17 +48,22 @@ func (f *forecast) warnOrder(svc *api.Service) []string {
 		return []string{fmt.Sprintf("service %s is updated stop-first, not start-first: two tasks must not write to the volume %s at the same time. "+
 			"If that is safe, as for uploads or caches, give the volume x-orch: {writers: many}", spec.Name, some(volumes))}
 	}
-	var paths []string
-	for _, m := range spec.Task.Mounts {
-		if m.Type == api.MountBind && !m.ReadOnly && path.Ext(m.Source) != ".sock" {
-			paths = append(paths, m.Source)
-		}
-	}
+	paths := writablePaths(spec)
 	if len(paths) == 0 || spec.Task.NetworkMode != "" {
 		return nil
 	}
 	return []string{fmt.Sprintf("service %s is updated start-first: the old and the new task can write to %s at the same time, which destroys a database. "+
 		"Use order: stop-first, or mount the path read-only", spec.Name, some(paths))}
+}
+
+// writablePaths returns the paths of the node in which a service's tasks can write files.
+func writablePaths(spec *api.ServiceSpec) (paths []string) {
+	for _, m := range spec.Task.Mounts {
+		if m.Type == api.MountBind && !m.ReadOnly && path.Ext(m.Source) != ".sock" {
+			paths = append(paths, m.Source)
+		}
+	}
+	return paths
 }
 
 // warnStuck warns about an update that will fail, and about tasks that will wait.

@@ -41,7 +41,7 @@ func TestEveryRuleHasAKey(t *testing.T) {
 		for _, k := range known {
 			found = found || string(k) == path
 		}
-		if !found && !slices.Contains(ours, path) && !strings.HasPrefix(path, routesKey) && !strings.Contains(path, "x-orch.backup") {
+		if !found && !slices.Contains(ours, path) && !strings.HasPrefix(path, routesKey) && !strings.Contains(path, "x-orch.backup") && !strings.Contains(path, "x-orch.canary") {
 			t.Errorf("%s: not in the compose specification", path)
 		}
 		if (r.verdict == honoured) != (r.say == "") {

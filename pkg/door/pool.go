@@ -35,6 +35,8 @@ type pool struct {
 // members never change: update replaces them.
 type members struct {
 	ready    []*target
+	canary   *target // one of ready, and the last; nil: none
+	percent  int     // of the requests, for the canary
 	updating bool
 	replaced chan struct{} // closed when other members are in force
 }
@@ -56,11 +58,20 @@ func (p *pool) update(service api.DoorService) (left []*target) {
 		port := cmp.Or(b.Ports[p.key.port], p.key.port)
 		addr := netip.AddrPortFrom(b.Addr, port)
 		same := func(t *target) bool { return t.task == b.Task && t.addr == addr && t.here == b.Here }
+		var t *target
 		if at := slices.IndexFunc(old.ready, same); at >= 0 {
-			next.ready = append(next.ready, old.ready[at])
+			t = old.ready[at]
 		} else {
-			next.ready = append(next.ready, newTarget(b.Task, addr, b.Here, p.key))
+			t = newTarget(b.Task, addr, b.Here, p.key)
 		}
+		if b.Percent > 0 && next.canary == nil {
+			next.canary, next.percent = t, b.Percent
+		} else {
+			next.ready = append(next.ready, t)
+		}
+	}
+	if next.canary != nil {
+		next.ready = append(next.ready, next.canary)
 	}
 	p.members.Store(next)
 	close(old.replaced)
@@ -145,7 +156,7 @@ func (p *pool) wait(ctx context.Context, m *members, most time.Duration) error {
 }
 
 // pick returns the sticky task, or the better one of two random tasks. That spreads requests almost as well
-// as a look at all tasks.
+// as a look at all tasks. A canary gets its share whatever its load is, so that a slow one is noticed.
 func (m *members) pick(sticky api.TaskID, refused []*target) *target {
 	ready := m.ready
 	if len(refused) > 0 {
@@ -155,6 +166,12 @@ func (m *members) pick(sticky api.TaskID, refused []*target) *target {
 		if at := slices.IndexFunc(ready, func(t *target) bool { return t.task == sticky }); at >= 0 {
 			return ready[at]
 		}
+	}
+	if last := len(ready) - 1; last > 0 && ready[last] == m.canary {
+		if rand.IntN(100) < m.percent {
+			return m.canary
+		}
+		ready = ready[:last]
 	}
 	switch n := len(ready); n {
 	case 0:

@@ -63,7 +63,8 @@ type ingress struct {
 // its virtual IP. The tasks of the best rank get new flows, and the others keep the flows that they have.
 func (in ingress) backends(svc *api.Service, port api.Port, tasks []*api.Task) []api.Backend {
 	best, suspect := bestRank(tasks), Suspected(tasks, in.node, in.suspects)
-	here := in.balance(svc).Local && bestRank(filter(tasks, func(t *api.Task) bool { return t.NodeID == in.node })) == rankReady
+	local := func(t *api.Task) bool { return t.NodeID == in.node && !svc.IsCanary(t) } // a canary has the same share on all nodes
+	here := in.balance(svc).Local && bestRank(filter(tasks, local)) == rankReady
 	var list []api.Backend
 	for _, t := range tasks {
 		weight := in.view.Nodes[t.NodeID].Weight()
@@ -76,6 +77,9 @@ func (in ingress) backends(svc *api.Service, port api.Port, tasks []*api.Task) [
 			Weight:   weight,
 			Draining: rankOf(t) != best || suspect[t.ID],
 		})
+	}
+	if canary := slices.IndexFunc(tasks, func(t *api.Task) bool { return svc.IsCanary(t) && rankOf(t) == best }); canary >= 0 {
+		weighCanary(list, canary, svc.Spec.Canary.Percent)
 	}
 	return list
 }

@@ -77,7 +77,11 @@ func relevant(svc *api.Service) time.Duration {
 		return 0
 	}
 	s := &svc.Spec
-	return max(rowMemory, s.Deadline(), s.Restart.Window, s.Restart.Delay, s.Update.Monitor, s.Update.Delay, s.Rollback.Monitor, s.Rollback.Delay)
+	var wait time.Duration
+	if s.Canary != nil {
+		wait = s.Canary.Wait
+	}
+	return max(rowMemory, wait, s.Deadline(), s.Restart.Window, s.Restart.Delay, s.Update.Monitor, s.Update.Delay, s.Rollback.Monitor, s.Rollback.Delay)
 }
 
 // jumped returns the task with its times shifted by d, or nil if all of them are before since.

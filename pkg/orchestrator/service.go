@@ -14,12 +14,18 @@ func (p *planner) reconcile(stored *api.Service, tasks []*task) {
 	wanted, surplus := p.slots(stored, tasks)
 	p.standIn(stored, wanted, surplus)
 	svc := p.correctUpdate(stored)
-	p.foresee(svc, wanted)
-	p.noteWaits(svc, wanted)
+	if !svc.InCanary() || !begun(svc, wanted) { // nothing is replaced while a canary waits, which may take days
+		p.foresee(svc, wanted)
+		p.noteWaits(svc, wanted)
+	}
 	svc = p.judge(svc, wanted)
 	if svc.Update.IsRollback() != stored.Update.IsRollback() {
 		p.services = append(p.services, svc)
 		return // the rollback needs a SpecVersion from the store first
+	}
+	if next := p.promote(svc, wanted, tasks); next != svc {
+		p.services = append(p.services, next)
+		return // the next plan tries out the replacements
 	}
 	p.retireSurplus(svc, p.withoutLastServing(svc, wanted, surplus))
 	onHold := p.hold(svc, wanted, tasks)

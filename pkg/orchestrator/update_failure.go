@@ -30,8 +30,11 @@ func (p *planner) judge(svc *api.Service, slots []*slot) *api.Service {
 	return svc.WithUpdate(state, why, p.Now)
 }
 
-// tolerated is the number of slots in which an update may fail.
+// tolerated is the number of slots in which an update may fail. A canary must not fail.
 func tolerated(svc *api.Service, slots int) int {
+	if svc.InCanary() {
+		return 0
+	}
 	return int(svc.Rules().MaxFailureRatio*float64(slots) + 1e-9)
 }
 
@@ -66,11 +69,11 @@ func (p *planner) overdue(svc *api.Service, s *slot) bool {
 
 // failure says when and why the update failed in a slot; why is empty if it has not. It has failed
 // if a new task ended by itself while it was monitored or during the delay after it, or did not
-// become available in time.
+// become available in time. A canary is monitored until its promotion.
 func (p *planner) failure(svc *api.Service, s *slot) (at time.Time, why string) {
 	watched := max(svc.Rules().Monitor, svc.Rules().Delay)
 	for _, t := range s.ended() { // newest first
-		if failed(svc, t) && (t.ReadySince.IsZero() || t.EndedAt.Sub(t.ReadySince) <= watched) {
+		if failed(svc, t) && (t.ReadySince.IsZero() || svc.InCanary() || t.EndedAt.Sub(t.ReadySince) <= watched) {
 			return t.EndedAt, p.called(t) + ": " + endOf(t)
 		}
 	}
@@ -134,7 +137,7 @@ func endOf(t *task) string {
 // enough. A paused update ends only if all slots serve after all: their failed tasks were restarted
 // and work. It returns the service like judge does.
 func (p *planner) finish(svc *api.Service, slots []*slot) *api.Service {
-	if !svc.Update.Running() && !svc.Update.Paused() {
+	if !svc.Update.Running() && !svc.Update.Paused() || svc.InCanary() {
 		return svc
 	}
 	for _, s := range slots {

@@ -7,27 +7,28 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// An update is on hold while its first task would wait for a dependency, and while it is paused. The
-// slots that it has not reached stay with the old version: their tasks are restarted, moved and added
-// as if there were no update.
+// An update is on hold while its first task would wait for a dependency, while it is paused, and until
+// its canary is promoted. The slots that it has not reached stay with the old version: their tasks are
+// restarted, moved and added as if there were no update.
 
 // hold plans the slots that stay with the old version, and gives them the phase held. It reports
 // whether there are any.
 func (p *planner) hold(svc *api.Service, slots []*slot, tasks []*task) bool {
 	blocked := p.blocked(svc, slots)
-	if !blocked && !updatePaused(svc) {
+	canary := svc.InCanary() && !blocked
+	if !blocked && !canary && !updatePaused(svc) {
 		return false
 	}
 	kept := slices.DeleteFunc(slices.Clone(slots), func(s *slot) bool {
 		if blocked {
 			return p.handsOver(svc, s)
 		}
-		return !s.unreached(svc)
+		return !canary && !s.unreached(svc)
 	})
 	hasOld := func(s *slot) bool {
 		return slices.ContainsFunc(s.tasks, func(t *task) bool { return isOutdated(svc, t) })
 	}
-	if !blocked && !slices.ContainsFunc(kept, hasOld) {
+	if !blocked && !canary && !slices.ContainsFunc(kept, hasOld) {
 		return false
 	}
 	old := p.oldVersion(svc, tasks)
@@ -38,14 +39,28 @@ func (p *planner) hold(svc *api.Service, slots []*slot, tasks []*task) bool {
 	for _, s := range kept {
 		for _, t := range s.active() {
 			switch {
+			case canary: // see keepCanary
 			case !isOutdated(svc, t):
 				p.retire(t, "the update is on hold") // it is pending
 			case blocked && svc.Update.Running() && !s.startsFirst && t.Status.State == api.TaskRunning:
 				p.fetched(svc, t)
 			}
 		}
-		views = append(views, &slot{SlotKey: s.SlotKey, frozen: s.frozen, tasks: s.filter(func(t *task) bool { return isOutdated(svc, t) })})
+		view := &slot{SlotKey: s.SlotKey, frozen: s.frozen, tasks: s.filter(func(t *task) bool { return isOutdated(svc, t) })}
+		if svc.InCanary() {
+			p.retireFormerCanary(old, view)
+		}
+		views = append(views, view)
 	}
+	if canary {
+		p.keepCanary(svc, slots)
+	}
+	p.planHeld(old, kept, views)
+	return true
+}
+
+// planHeld plans the kept slots as if old were the service. Views has these slots with only their outdated tasks.
+func (p *planner) planHeld(old *api.Service, kept, views []*slot) {
 	p.foresee(old, views)
 	for i, view := range views {
 		s := kept[i]
@@ -58,7 +73,6 @@ func (p *planner) hold(svc *api.Service, slots []*slot, tasks []*task) bool {
 	p.handOver(old, views)
 	p.makeRoom(old, views)
 	p.rollout(old, views)
-	return true
 }
 
 func updatePaused(svc *api.Service) bool { return svc.Update.Paused() && !svc.Update.IsRollback() }
@@ -66,10 +80,14 @@ func updatePaused(svc *api.Service) bool { return svc.Update.Paused() && !svc.Up
 // blocked reports whether no task of the current spec has had a node, and the first one would wait for
 // a dependency.
 func (p *planner) blocked(svc *api.Service, slots []*slot) bool {
-	begun := func(s *slot) bool {
+	return svc.Update != nil && !begun(svc, slots) && p.waitsFor(svc) != ""
+}
+
+// begun reports whether a task of the current spec has had a node.
+func begun(svc *api.Service, slots []*slot) bool {
+	return slices.ContainsFunc(slots, func(s *slot) bool {
 		return slices.ContainsFunc(s.tasks, func(t *task) bool { return !isOutdated(svc, t) && t.Status.State != api.TaskPending })
-	}
-	return svc.Update != nil && !slices.ContainsFunc(slots, begun) && p.waitsFor(svc) != ""
+	})
 }
 
 // handsOver reports whether a slot's old task stops for the update in spite of the dependencies, because

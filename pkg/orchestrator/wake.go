@@ -37,6 +37,7 @@ func NextWake(snap *api.Snapshot, now time.Time) time.Time {
 			consider(progressDue(svc, t))
 		default:
 			consider(t.ReadySince.Add(svc.Rules().Monitor))
+			consider(promotionDue(svc, t))
 		}
 	}
 	if len(updating) == 0 {

@@ -68,7 +68,7 @@ func serviceView(svc *api.Service) *api.Service {
 		Spec: api.ServiceSpec{
 			Name: spec.Name, Alias: spec.Alias, Mode: spec.Mode, Replicas: spec.Replicas, Ports: spec.Ports, Expose: spec.Expose,
 			Networks: spec.Networks, NetworkAliases: spec.NetworkAliases, Links: spec.Links, EndpointMode: spec.EndpointMode,
-			Balance: spec.Balance, Return: spec.Return, HTTP: spec.HTTP, Restart: spec.Restart,
+			Balance: spec.Balance, Return: spec.Return, HTTP: spec.HTTP, Restart: spec.Restart, Canary: spec.Canary,
 			Task: api.TaskSpec{Hostname: spec.Task.Hostname, NetworkMode: spec.Task.NetworkMode, Door: spec.Task.Door, StopGrace: spec.Task.StopGrace},
 		},
 	}
@@ -80,6 +80,9 @@ func serviceView(svc *api.Service) *api.Service {
 	}
 	if svc.Update.Running() && len(spec.HTTP) > 0 {
 		view.Update = &api.UpdateStatus{State: svc.Update.State}
+	}
+	if svc.InCanary() {
+		view.Update = &api.UpdateStatus{State: svc.Update.State, Canary: true}
 	}
 	return view
 }

@@ -167,6 +167,9 @@ func serviceEvents(before, svc *api.Service, emit func(what, why string)) {
 	case !reflect.DeepEqual(before.Spec, svc.Spec) && !svc.Update.IsRollback():
 		emit("updated", "")
 	}
+	if before.InCanary() && svc.Update.Running() && !svc.Update.IsRollback() && !svc.Update.Canary && svc.SpecVersion == before.SpecVersion {
+		emit("promoted", "")
+	}
 	// The start of an update is the event "updated" above; its tasks have events of their own.
 	if u := svc.Update; u != nil && u.State != api.UpdateRunning && (before.Update == nil || u.State != before.Update.State) {
 		what := string(u.State)

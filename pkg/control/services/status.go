@@ -127,7 +127,17 @@ func serviceStatus(snap *api.Snapshot, svc *api.Service, tasks []*api.Task, acke
 	if u := svc.Update; u != nil && u.Message != "" && (status.Converged || u.Paused() || u.Running()) {
 		status.Reason = string(u.State) + ": " + u.Message
 	}
+	noteCanary(&status, svc, tasks, acked, now)
 	return status
+}
+
+// noteCanary adds the state of a canary that waits for its promotion.
+func noteCanary(status *api.ServiceStatus, svc *api.Service, tasks []*api.Task, acked api.Index, now time.Time) {
+	canary, monitorLeft := orchestrator.CanaryOf(svc, tasks, acked, now)
+	status.Canary, status.MonitorLeft = canary, max(status.MonitorLeft, monitorLeft)
+	if canary != nil && canary.Serves {
+		status.Reason = cmp.Or(status.Reason, "the canary gets "+canary.String())
+	}
 }
 
 // upToDate reports whether a task runs the current spec, and every live node sends it

@@ -37,7 +37,7 @@ func (s *Server) pinUpdate(ctx context.Context, req *api.UpdateRequest) (api.Ima
 	return lookup.Services[0].Task.Pin, err
 }
 
-// Steer pauses, resumes or rolls back a service's update.
+// Steer pauses, resumes, promotes or rolls back a service's update.
 func (s *Server) Steer(ctx context.Context, req *api.SteerRequest) (*api.UpdateResponse, error) {
 	return s.changeService(ctx, change.Steer{SteerRequest: req})
 }

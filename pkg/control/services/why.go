@@ -104,6 +104,9 @@ func briefly(snap *api.Snapshot, t *api.Task, now time.Time) *api.Why {
 			why.State += ", and about to stop"
 		}
 	}
+	if svc := snap.Services[t.ServiceID]; svc != nil && svc.IsCanary(t) {
+		why.Reasons = append(why.Reasons, "it is the canary: "+svc.Spec.Canary.String())
+	}
 	for _, text := range []string{t.Status.Message, t.Reason, placement(t)} {
 		if text != "" && !slices.Contains(why.Reasons, text) {
 			why.Reasons = append(why.Reasons, text)
@@ -126,8 +129,12 @@ func placement(t *api.Task) string {
 func whyService(snap *api.Snapshot, svc *api.Service, acked api.Index, now time.Time) *api.Why {
 	tasks, slots := find.Tasks(snap, svc.ID), map[api.SlotKey]*api.Task{}
 	for _, t := range tasks {
-		if find.Supersedes(t, slots[t.SlotKey()]) {
-			slots[t.SlotKey()] = t
+		key := t.SlotKey()
+		if svc.IsCanary(t) {
+			key = api.SlotKey{} // it does not hide the old task of its slot
+		}
+		if find.Supersedes(t, slots[key]) {
+			slots[key] = t
 		}
 	}
 	status := serviceStatus(snap, svc, tasks, acked, now)
@@ -153,6 +160,9 @@ func whyService(snap *api.Snapshot, svc *api.Service, acked api.Index, now time.
 	}
 	if u := svc.Update; u != nil {
 		why.Reasons = append(why.Reasons, fmt.Sprintf("its last update: %s", u.State))
+	}
+	if svc.InCanary() && svc.Update.Running() {
+		why.Reasons = append(why.Reasons, fmt.Sprintf("the old tasks stay until the canary is promoted: `orch service promote %[1]s` does that now, `orch service rollback %[1]s` removes the canary", svc.Spec.Name))
 	}
 	for _, t := range slots {
 		why.Tasks = append(why.Tasks, *whyTask(snap, t, now))

@@ -204,6 +204,9 @@ func backends(view *api.Snapshot, svc *api.Service, tasks []*api.Task, node api.
 			Task: t.ID, Addr: t.Endpoint.Addr, Here: t.NodeID == node, Ports: svc.RoutePorts(t),
 			Draining: t.Endpoint.State == api.EndpointDraining || suspect[t.ID],
 		}
+		if svc.IsCanary(t) {
+			b.Percent = svc.Spec.Canary.Percent
+		}
 		if !b.Addr.IsValid() { // in the node's network
 			b.Addr = view.Nodes[t.NodeID].Addr
 		}

@@ -4,6 +4,7 @@ package converge
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -70,13 +71,23 @@ func (w *Flags) Await(cmd *cobra.Command, c *cli.Daemon, g Goal) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(cmd.Context(), w.timeout)
-	defer cancel()
+	ctx, cancel := context.WithCancelCause(cmd.Context())
+	defer cancel(nil)
+	limit := w.timeout
+	timer := time.AfterFunc(limit, func() { cancel(context.DeadlineExceeded) })
+	defer timer.Stop()
 	out, start := cmd.OutOrStdout(), time.Now()
 	if w.quiet {
 		out = io.Discard
 	}
-	watch := &stackWatch{Goal: g, show: newProgress(out, start, g.Changed).show, now: time.Now, start: start}
+	progress := newProgress(out, start, g.Changed)
+	watch := &stackWatch{Goal: g, now: time.Now, start: start, show: func(status *api.StackStatus) {
+		if longer := w.timeout + g.canaryWait(status); longer > limit && !cmd.Flags().Changed("timeout") {
+			limit = longer
+			timer.Reset(limit - time.Since(start))
+		}
+		progress.show(status)
+	}}
 	err = watch.run(ctx, client)
 	switch {
 	case err == nil:
@@ -84,10 +95,11 @@ func (w *Flags) Await(cmd *cobra.Command, c *cli.Daemon, g Goal) error {
 		fmt.Fprintf(out, "%s: %s (%.1f s)\n", g.name(), outcome(watch.last.Services), time.Since(start).Seconds())
 		for _, s := range watch.last.Services {
 			printPublished(out, &s)
+			printCanary(out, &s)
 		}
 		return nil
-	case ctx.Err() == context.DeadlineExceeded:
-		return fmt.Errorf("not everything runs after %s:\n%s", w.timeout, troubles(watch.last))
+	case errors.Is(context.Cause(ctx), context.DeadlineExceeded):
+		return fmt.Errorf("not everything runs after %s:\n%s", limit, troubles(watch.last))
 	case ctx.Err() != nil:
 		return fmt.Errorf("stopped waiting for %s; the cluster continues (see `%s`)", g.name(), g.hint())
 	}

@@ -97,7 +97,7 @@ func (w *stackWatch) assess(status *api.StackStatus) error {
 	}
 	monitored := slices.ContainsFunc(status.Services, func(s api.ServiceStatus) bool { return s.MonitorLeft > 0 })
 	everywhere := status.Acked == nil || *status.Acked >= w.Index
-	if status.Converged() && everywhere && !updating && !monitored {
+	if w.converged(status) && everywhere && !updating && !monitored {
 		return errConverged
 	}
 	unplaceable := false
@@ -136,7 +136,7 @@ func (w *stackWatch) updates(status *api.StackStatus) (running bool, err error) 
 		case u.Paused():
 			return false, fmt.Errorf("%s: %s", s.Name, paused(s))
 		case u.Running():
-			running = true
+			running = running || !w.leavesCanary(s)
 			if u.State == api.UpdateRunning {
 				if w.Updated == nil {
 					w.Updated = make(map[string]bool)

@@ -21,6 +21,7 @@ services:
   web:
     image: app:1
     x-orch:
+      canary: {share: 10%, wait: 5m}
       http:
         - {host: shop.example.com, path: /api, strip: true, port: 8000, redirect: [www.example.com], auth: users, allow: [192.0.2.0/24], sticky: true,
            certificate: own, protocol: h2c, max_body: 50m, plain: true, compress: true, proxy_protocol: true,

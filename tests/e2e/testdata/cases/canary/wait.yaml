@@ -1,0 +1,4 @@
+services:
+  web:
+    x-orch:
+      canary: {share: 20%, wait: 1s}
