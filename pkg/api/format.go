@@ -24,7 +24,7 @@ var formats = map[Format]struct{ content, since string }{
 	FormatFiles:   {"secrets and configs", "0.1"},
 	FormatRoutes:  {"host names, their settings and the web page", "0.2"},
 	FormatAccess:  {"routes with access rules", "0.3"},
-	FormatRecords: {"backup policies and address hooks", "0.3"}, // FormatWarning names records by their kind,
+	FormatRecords: {"backup policies, address hooks, canaries and other new settings of services", "0.3"}, // FormatWarning names records by their kind,
 }
 
 // Format returns the lowest format that supports a change.
