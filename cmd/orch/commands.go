@@ -8,6 +8,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/addresscmd"
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/httpcmd"
+	"github.com/orch-dev/orch/cmd/orch/internal/jobcmd"
 	"github.com/orch-dev/orch/cmd/orch/internal/notifycmd"
 	"github.com/orch-dev/orch/cmd/orch/internal/top"
 	"github.com/orch-dev/orch/cmd/orch/internal/volumecmd"
@@ -60,7 +61,7 @@ func newRootCommand() *cobra.Command {
 		}
 	}
 	add("services", "Stacks and services",
-		newDeployCommand(c), newStackCommand(c), newServiceCommand(c), newRestartCommand(c), httpcmd.NewCommand(c), addresscmd.NewCommand(c), newNetworkCommand(c), volumecmd.NewCommand(c),
+		newDeployCommand(c), newStackCommand(c), newServiceCommand(c), newRestartCommand(c), jobcmd.NewCommand(c), httpcmd.NewCommand(c), addresscmd.NewCommand(c), newNetworkCommand(c), volumecmd.NewCommand(c),
 		newFileCommand(c, api.ClassSecret), newFileCommand(c, api.ClassConfig), newRebalanceCommand(c))
 	add("tasks", "Running tasks",
 		newExecCommand(c), newRunCommand(c), newCopyCommand(c), newPortForwardCommand(c))

@@ -12,6 +12,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/contexts"
+	"github.com/orch-dev/orch/cmd/orch/internal/jobcmd"
 	"github.com/orch-dev/orch/cmd/orch/internal/filter"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
@@ -30,6 +31,10 @@ var existing = map[string]func(cmd *cobra.Command, c *cli.Daemon) ([]string, err
 	},
 	"SERVICE": func(cmd *cobra.Command, c *cli.Daemon) ([]string, error) {
 		list, err := services(cmd, c, &api.ServicesRequest{})
+		return namesOf(list, func(s *api.ServiceEntry) string { return s.Spec.Name }), err
+	},
+	"JOB": func(cmd *cobra.Command, c *cli.Daemon) ([]string, error) {
+		list, err := jobcmd.List(cmd, c, "")
 		return namesOf(list, func(s *api.ServiceEntry) string { return s.Spec.Name }), err
 	},
 	"TASK": func(cmd *cobra.Command, c *cli.Daemon) ([]string, error) {

@@ -226,6 +226,8 @@ type ServiceStatus struct {
 	Canary *CanaryStatus `json:"canary,omitempty"`
 	// Awaiting names the services that wait for this one to complete. It is set only with GaveUp.
 	Awaiting []string `json:"awaiting,omitempty"`
+	// Job is a word for the state of a job with triggers, such as "idle". It is empty for other services.
+	Job string `json:"job,omitempty"`
 }
 
 // StackList is the list of all stacks.

@@ -33,6 +33,8 @@ func (c *Change) Format() Format {
 	switch svc := c.Service; {
 	case c.Record != nil:
 		return max(FormatRecords, c.Record.Format)
+	case svc != nil && svc.Spec.Job != nil:
+		return FormatRecords
 	case svc != nil && (svc.hasBackups() || svc.Spec.OnAddressChange != nil):
 		return FormatRecords
 	case svc != nil && svc.hasCanary():
@@ -99,6 +101,9 @@ func FormatWarning(snap *Snapshot, changes []Change) string {
 	content := formats[format].content
 	if at := slices.IndexFunc(changes, func(c Change) bool { return c.Record != nil && c.Format() == format }); at >= 0 {
 		content = changes[at].Record.Kind + " records"
+	}
+	if slices.ContainsFunc(changes, func(c Change) bool { return c.Service != nil && c.Service.Spec.Job != nil }) {
+		content = featureNames[FeatureJobs]
 	}
 	return fmt.Sprintf("%s need format %d of the cluster's state: versions of orch older than %s can no longer read the state, "+
 		"even if you undo this change. To go back to such a version, you need a backup from before this change",

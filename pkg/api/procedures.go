@@ -182,6 +182,12 @@ var (
 	CallRemoveStore = unary[StoreRequest, Empty]("/orch.cluster/RemoveStore", AccessAdmin, ByLeader, Writes) // the repository stays
 )
 
+// Answered by managers to users, about jobs with triggers. CallServices returns the jobs with their runs.
+var (
+	CallRunJob  = unary[JobRequest, JobResponse]("/orch.cluster/RunJob", AccessAdmin, ByLeader, Writes)
+	CallStopJob = unary[JobRequest, JobResponse]("/orch.cluster/StopJob", AccessAdmin, ByLeader, Writes)
+)
+
 // Answered by managers to users, about notifications.
 var (
 	CallNotifyTargets = unary[Empty, NotifyList]("/orch.cluster/NotifyTargets", AccessViewer, ByLeader, Reads)

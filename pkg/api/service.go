@@ -47,6 +47,8 @@ type Service struct {
 	Kept []KeptAddr `json:"keptAddrs,omitempty"`
 	// HookRun is set by the leader if Spec.OnAddressChange is. An address hook gets no task without it.
 	HookRun *HookRun `json:"hookRun,omitempty"`
+	// Job is set by the leader if Spec.Job is.
+	Job *JobState `json:"job,omitempty"`
 }
 
 // KeptAddr is the address of a slot's last task.
@@ -97,6 +99,8 @@ type ServiceSpec struct {
 	Replicas int `json:"replicas"`
 	// MaxConcurrent limits the tasks of a replicated job that run at the same time; 0: no limit.
 	MaxConcurrent int `json:"maxConcurrent,omitempty"`
+	// Job is nil unless the service is a job with triggers. A change starts no run.
+	Job *JobSpec `json:"job,omitempty"`
 
 	Task     TaskSpec `json:"task"`
 	Networks []string `json:"networks,omitempty"` // names of Network objects

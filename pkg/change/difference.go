@@ -61,6 +61,7 @@ var composeKeys = [][2]string{
 	{"replicas", "deploy.replicas"}, {"mode", "deploy.mode"}, {"labels", "deploy.labels"}, {"placement", "deploy.placement"},
 	{"update", "deploy.update_config"}, {"rollback", "deploy.rollback_config"}, {"restart", "deploy.restart_policy"},
 	{"canary", "x-orch.canary"}, {"endpointMode", "deploy.endpoint_mode"}, {"onAddressChange", "x-orch.on_address_change"},
+	{"job.schedules", "triggers.schedule"}, {"job.timeout", "x-orch.timeout"}, {"job.", "triggers."},
 }
 
 func specFields(spec *api.ServiceSpec) fields {

@@ -101,6 +101,7 @@ func (r *rehearsal) obey(round int) {
 		switch was := t.Status.State; {
 		case status == t.Status:
 			continue
+		case r.scheduled(t): // no consequence of the edit
 		case status.State == api.TaskShutdown && !was.Terminal():
 			r.events = append(r.events, event{round, api.StepStop, t})
 		case was == api.TaskAssigned:
@@ -111,6 +112,12 @@ func (r *rehearsal) obey(round int) {
 		reports = append(reports, api.Change{Task: &next})
 	}
 	r.snap = store.After(r.snap, reports)
+}
+
+// scheduled reports whether a task belongs to a run that a schedule has started.
+func (r *rehearsal) scheduled(t *api.Task) bool {
+	svc := r.snap.Services[t.ServiceID]
+	return svc != nil && svc.Job.Last(func(run *api.JobRun) bool { return run.Task == t.ID && run.Trigger == api.TriggerSchedule }) != nil
 }
 
 // report returns the next status of a task that works.

@@ -115,7 +115,7 @@ func Load(ctx context.Context, stack string, sources []Source, opts Options) (*P
 	env["COMPOSE_PROJECT_NAME"] = stack
 	opts.Env = env
 
-	files := &scan{env: env, dir: opts.WorkingDir, places: map[string]place{}, read: map[string]reading{}, unset: map[string][]string{}}
+	files := &scan{env: env, dir: opts.WorkingDir, places: map[string]place{}, read: map[string]reading{}, unset: map[string][]string{}, jobs: map[string]bool{}}
 	for _, s := range sources {
 		files.file(s)
 	}

@@ -175,6 +175,7 @@ func (c *converter) service(name string, in types.ServiceConfig) api.ServiceSpec
 	spec.Mode, spec.Replicas = c.replicas(at, in, deploy)
 	spec.ManyWriters = c.manyWriters(in)
 	c.extension(at+".x-orch", in, &spec)
+	c.job(at, name, &spec)
 	if err := spec.ValidateSize(); err != nil {
 		c.failAt(at, err.Error(), "")
 	}

@@ -31,7 +31,7 @@ type rule struct {
 const notYet = "not supported yet"
 
 // rules has a row for every key of the compose specification.
-var rules = join(topLevelRules, serviceRules, httpRules, buildRules, deployRules, networkRules, volumeRules, backupRules, fileRules)
+var rules = join(topLevelRules, jobRules, serviceRules, httpRules, buildRules, deployRules, networkRules, volumeRules, backupRules, fileRules)
 
 var topLevelRules = []rule{
 	{"name", differs, "the stack's name, unless the command line has one"},
@@ -46,7 +46,6 @@ var topLevelRules = []rule{
 	{"include.[].env_file", honoured, ""},
 	{"include.[].path", honoured, ""},
 	{"include.[].project_directory", honoured, ""},
-	{"jobs", refused, "the top-level key jobs is not supported; use a service with deploy.mode: replicated-job"},
 	{"models", refused, "models are not supported"},
 }
 

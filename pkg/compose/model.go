@@ -43,6 +43,7 @@ func loadModel(ctx context.Context, stack string, sources []Source, opts Options
 	if err != nil {
 		return nil, files.refusal(files.modelProblems(err))
 	}
+	jobsAsServices(model)
 	for _, name := range slices.Sorted(maps.Keys(model.Services)) {
 		service := model.Services[name]
 		files.envFiles("services."+name, &service, model.Environment)
@@ -68,7 +69,7 @@ const noServices = "there are no services"
 var (
 	// modelPath matches a path such as services.web.image or services[web].image in an
 	// error's text.
-	modelPath = regexp.MustCompile(`'?\b(?:services|networks|volumes|secrets|configs)(?:\.[^\s.:'\[]+|\.?\[[^\]]*\])*'?`)
+	modelPath = regexp.MustCompile(`'?\b(?:services|jobs|networks|volumes|secrets|configs)(?:\.[^\s.:'\[]+|\.?\[[^\]]*\])*'?`)
 	// modelNoise matches prefixes of compose-go's messages.
 	modelNoise = regexp.MustCompile(`^(validating [^:]*: |error while interpolating |failed to parse [^:]*: )`)
 	modelIndex = regexp.MustCompile(`\.?\[([^\]]*)\]|\.(\d+)\b`)
@@ -99,6 +100,9 @@ func (s *scan) modelProblems(err error) (problems []Problem) {
 		path := modelPath.FindString(line)
 		message := plainWords(strings.TrimLeft(strings.Replace(line, path, "", 1), ": "))
 		path = showPath(path)
+		if job, ok := strings.CutPrefix(path, "jobs."); ok {
+			path = "services." + job
+		}
 		if path == "" {
 			path, message = s.placeless(line, message)
 		}

@@ -43,6 +43,7 @@ type scan struct {
 	read     map[string]reading
 	unset    map[string][]string // variables that were empty, by list or list item
 	configs  []map[string]any    // content of the files of the command line, see decoded
+	jobs     map[string]bool     // for each name under services or jobs: whether it is a job
 	problems []Problem
 	warnings []Problem
 }
@@ -82,7 +83,8 @@ func decoded(src Source, roots []*yaml.Node) (config map[string]any) {
 func tidy(config map[string]any) {
 	maps.DeleteFunc(config, func(key string, value any) bool { return value == nil && key != "services" })
 	services, _ := config["services"].(map[string]any)
-	for _, service := range services {
+	jobs, _ := config["jobs"].(map[string]any)
+	for _, service := range slices.AppendSeq(slices.Collect(maps.Values(services)), maps.Values(jobs)) {
 		keys, _ := service.(map[string]any)
 		maps.DeleteFunc(keys, func(_ string, value any) bool { return value == nil })
 		for key, value := range keys {
@@ -120,7 +122,7 @@ func (s *scan) warn(at *yaml.Node, path, message, hint string) {
 }
 
 func (s *scan) problem(at *yaml.Node, path, message, hint string) Problem {
-	return Problem{File: s.current.name, Line: at.Line, Column: at.Column, Path: path, Message: message, Hint: hint}
+	return Problem{File: s.current.name, Line: at.Line, Column: at.Column, Path: s.written(path), Message: message, Hint: hint}
 }
 
 // failAt and warnAt report problems of the loaded model. They look up the position of the
@@ -134,7 +136,7 @@ func (s *scan) warnAt(path, message, hint string) {
 }
 
 func (s *scan) problemAt(path, message, hint string) Problem {
-	p := Problem{Path: strings.TrimSuffix(path, "."), Message: message, Hint: hint} // an empty name ends it
+	p := Problem{Path: s.written(strings.TrimSuffix(path, ".")), Message: message, Hint: hint} // an empty name ends it
 	for at := path; at != ""; at = at[:max(strings.LastIndexAny(at, ".["), 0)] {
 		if found, ok := s.places[at]; ok {
 			p.File, p.Line, p.Column = found.file, found.line, found.col
@@ -242,6 +244,10 @@ func (s *scan) merged(n *yaml.Node, path, pattern string) {
 // key checks one key against the table and scans its value.
 func (s *scan) key(key, value *yaml.Node, path, pattern string) {
 	name := key.Value
+	path, pattern, ok := s.jobKey(key, path, pattern)
+	if !ok {
+		return
+	}
 	at := below1(path, name)
 	known := below[pattern]
 	child := below1(pattern, name)

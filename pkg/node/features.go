@@ -11,6 +11,7 @@ import (
 	"github.com/orch-dev/orch/pkg/feature/addresshooks"
 	"github.com/orch-dev/orch/pkg/feature/backups"
 	"github.com/orch-dev/orch/pkg/feature/frontdoor"
+	"github.com/orch-dev/orch/pkg/feature/jobs"
 	"github.com/orch-dev/orch/pkg/feature/notify"
 	"github.com/orch-dev/orch/pkg/feature/releases"
 	"github.com/orch-dev/orch/pkg/feature/volumes"
@@ -27,6 +28,7 @@ func (m *member) listFeatures() feature.List {
 			RunDir: m.resticDir(), CacheDir: filepath.Join(m.StateDir, "restic-cache"),
 		}),
 		frontdoor.New(frontdoor.Config{ResolvConf: m.ResolvConf, Stats: m.traffic.stats}),
+		jobs.New(),
 		addresses.New(m.addresses),
 		addresshooks.New(addresshooks.Config{Addresses: addresses.List, Holders: m.addresses.Holders, Alive: m.gossip.alive}),
 		addressapi.New(addressapi.Config{View: m.agent.Serving, Addresses: addresses.List, Log: m.log.With("part", "addresses")}),

@@ -9,6 +9,10 @@ import (
 // Ended counts the slots that completed. It also reports whether a slot failed for good,
 // because the restart policy allows no further task.
 func Ended(snap *api.Snapshot, svc *api.Service, tasks []*api.Task) (completed int, gaveUp bool) {
+	if svc.Spec.Job != nil {
+		_, failed := snap.Owed(svc)
+		return 0, failed != nil
+	}
 	slots := make(map[api.SlotKey][]*api.Task)
 	for _, t := range tasks {
 		if HasSlot(snap, svc, t) {

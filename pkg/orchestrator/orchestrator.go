@@ -43,9 +43,12 @@ func Plan(in Input) []api.Change {
 	p.followOwners()
 	services := p.byService()
 	for _, svc := range api.Sorted(in.Snapshot.Services) {
-		if svc.Spec.Mode.Job() {
+		switch {
+		case svc.Spec.Job != nil:
+			p.reconcileRun(svc, services[svc.ID])
+		case svc.Spec.Mode.Job():
 			p.reconcileJob(svc, services[svc.ID])
-		} else {
+		default:
 			p.reconcile(svc, services[svc.ID])
 		}
 	}

@@ -77,7 +77,7 @@ func Problems(c *Cluster) []Problem {
 			p.Why, p.Cause = OneLine(serviceProblem(s, failed[s.Spec.Name])), CauseService
 		}
 		at := slices.IndexFunc(c.Found, func(f api.Problem) bool { return f.Kind == api.KindService && f.Name == p.Name })
-		if at >= 0 && (p.Why == "" || p.Cause == CauseService && s.Spec.OnAddressChange != nil) { // a hook's feature knows more
+		if at >= 0 && (p.Why == "" || p.Cause == CauseService && (s.Spec.OnAddressChange != nil || s.Spec.Job != nil)) { // their features know more
 			p.Why, p.Do = OneLine(c.Found[at].Why), c.Found[at].Do
 		}
 		if p.Why != "" {

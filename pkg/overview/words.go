@@ -11,6 +11,9 @@ import (
 
 // Replicas returns how many of a service's tasks run, and how many have completed.
 func Replicas(s api.ServiceStatus) string {
+	if s.Job != "" {
+		return fmt.Sprintf("%d/%d (%s)", s.Running, s.Desired, s.Job)
+	}
 	if s.Mode.Job() {
 		return fmt.Sprintf("%d/%d (%d/%d completed)", s.Running, s.MaxConcurrent, s.Completed, s.Desired)
 	}

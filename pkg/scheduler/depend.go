@@ -19,6 +19,7 @@ func (p *planner) unmetDependencies(svc *api.Service) string {
 		switch {
 		case dep == nil:
 			waits = append(waits, d.Service+", which does not exist")
+		case dep.Spec.Job != nil && svc.Spec.Job != nil: // the run has waited for it before it got a task
 		case d.Condition == api.DependencyCompleted && rolledBackSince(dep, svc):
 			waits = append(waits, d.Service+", which was rolled back")
 		case !p.reached(dep, d.Condition):
@@ -45,8 +46,11 @@ var conditionWords = map[api.DependencyCondition]string{
 
 // begun reports whether a task of the current spec has ever had a node. Dependencies matter only
 // before that: for the first start and for updates. Restarts and further replicas ignore them, as
-// with Docker.
+// with Docker. Each run of a job with triggers is a first start.
 func (p *planner) begun(svc *api.Service) bool {
+	if svc.Spec.Job != nil {
+		return false
+	}
 	for _, t := range p.tasksOf(svc) {
 		if t.SpecVersion >= svc.SpecVersion && t.Status.State != api.TaskPending {
 			return true
@@ -60,6 +64,9 @@ func (p *planner) begun(svc *api.Service) bool {
 func (p *planner) reached(dep *api.Service, c api.DependencyCondition) bool {
 	if !dep.Spec.Mode.Global() && dep.Spec.Replicas == 0 {
 		return true
+	}
+	if dep.Spec.Job != nil {
+		return dep.Proven()
 	}
 	if c == api.DependencyCompleted && dep.Spec.Mode.Job() {
 		return p.jobDone(dep)

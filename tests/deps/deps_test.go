@@ -61,8 +61,9 @@ var rules = map[string]rule{
 	// Translates to the types of Docker's API.
 	"pkg/dockerview": {pure: true, ours: []string{"pkg/api"}, outside: []string{"github.com/moby/moby/api"}},
 	// compose-go logs through logrus, which must be silenced.
-	"pkg/compose": {pure: true, files: true, ours: []string{"pkg/api", "pkg/input", "pkg/compose/proxylabels"}, outside: []string{
+	"pkg/compose": {pure: true, files: true, ours: []string{"pkg/api", "pkg/cron", "pkg/input", "pkg/compose/proxylabels"}, outside: []string{
 		"github.com/compose-spec/compose-go/v2", "github.com/distribution/reference", "github.com/sirupsen/logrus", "go.yaml.in/yaml", "golang.org/x/net/idna"}},
+	"pkg/cron":                {pure: true, outside: []string{"github.com/hashicorp/cronexpr"}},
 	"pkg/compose/proxylabels": {pure: true, ours: []string{"pkg/api"}},
 	// Replicated by Raft: every manager must compute the same result.
 	"consensus/store": {pure: true, ours: []string{"pkg/api"}},
@@ -137,6 +138,7 @@ var rules = map[string]rule{
 	"pkg/feature":              {ours: loop("pkg/change", "pkg/leader", "pkg/rpc")},
 	"pkg/feature/addressapi":   {ours: feature()},
 	"pkg/feature/addresshooks": {ours: feature()},
+	"pkg/feature/jobs":         {ours: feature("pkg/cron", "pkg/overview")},
 	"pkg/feature/backups":      {ours: feature("pkg/feature/backups/work", "pkg/backup", "pkg/overview", "pkg/restic", "pkg/seal")},
 	"pkg/feature/backups/work": {ours: []string{"pkg/api", "pkg/restic", "pkg/rpc", "pkg/tree"}},
 	"pkg/feature/frontdoor":    {ours: feature("pkg/acme", "consensus/store"), outside: []string{"github.com/docker/go-units"}},
@@ -159,7 +161,7 @@ var rules = map[string]rule{
 
 	// The command line talks to a daemon, and knows nothing of what runs in one.
 	"cmd/orch": {
-		ours: append(commandLine("addresscmd", "attach", "cli", "cliflag", "contexts", "converge", "filter", "fit", "httpcmd", "humanize", "inspect", "logs", "notifycmd", "retry", "specflags", "stackfiles", "table", "templates", "terminal", "top", "volumecmd"),
+		ours: append(commandLine("addresscmd", "attach", "cli", "cliflag", "contexts", "converge", "filter", "fit", "httpcmd", "humanize", "inspect", "jobcmd", "logs", "notifycmd", "retry", "specflags", "stackfiles", "table", "templates", "terminal", "top", "volumecmd"),
 			"pkg/node", "pkg/api", "pkg/backup", "pkg/compose", "pkg/docker", "pkg/docker/builds", "pkg/docker/images", "pkg/dockerview", "pkg/doctor", "pkg/input", "pkg/lab", "pkg/overview", "pkg/pki", "pkg/rpc", "pkg/seal", "pkg/ui"),
 		outside: []string{"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/docker/go-units", "github.com/google/renameio", "golang.org/x/term"},
 	},
@@ -177,6 +179,7 @@ var rules = map[string]rule{
 	"cmd/orch/internal/humanize":   {ours: []string{"pkg/overview", "pkg/plain"}},
 	"cmd/orch/internal/inspect":    {ours: append(commandLine("cli", "templates"), "pkg/api"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/logs":       {ours: append(commandLine("cli", "cliflag", "retry", "terminal"), "pkg/api", "pkg/plain", "pkg/rpc"), outside: []string{"github.com/spf13"}},
+	"cmd/orch/internal/jobcmd":     {ours: append(commandLine("cli", "filter", "fit", "humanize", "logs", "retry", "table"), "pkg/api", "pkg/overview", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/notifycmd":  {ours: append(commandLine("cli", "filter", "fit", "humanize", "table", "terminal"), "pkg/api"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/retry":      {ours: []string{"pkg/api"}},
 	"cmd/orch/internal/specflags":  {ours: append(commandLine("cliflag"), "pkg/api", "pkg/compose"), outside: []string{"github.com/spf13"}},

@@ -162,6 +162,9 @@ func serviceEvents(before, svc *api.Service, emit func(what, why string)) {
 	switch {
 	case svc.SpecVersion == before.SpecVersion && was != is:
 		emit("scaled", fmt.Sprintf("from %d to %d replicas", was, is))
+	case newRun(before, svc) != nil:
+		run := newRun(before, svc)
+		emit("triggered", fmt.Sprintf("run %d: %s", run.Number, run.Trigger))
 	case before.HookRun != nil && svc.HookRun != nil && !slices.Equal(before.HookRun.Env, svc.HookRun.Env):
 		emit("triggered", "a holder or the entrances have changed")
 	case !reflect.DeepEqual(before.Spec, svc.Spec) && !svc.Update.IsRollback():
@@ -178,6 +181,13 @@ func serviceEvents(before, svc *api.Service, emit func(what, why string)) {
 		}
 		emit(what, u.Message)
 	}
+}
+
+// newRun returns the run that a change adds to a job, or nil.
+func newRun(before, job *api.Service) *api.JobRun {
+	return job.Job.Last(func(r *api.JobRun) bool {
+		return before.Job.Last(func(old *api.JobRun) bool { return old.Number >= r.Number }) == nil
+	})
 }
 
 // taskEvents reports that a task runs, and how it ended.

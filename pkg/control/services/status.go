@@ -76,6 +76,9 @@ func statuses(snap *api.Snapshot, services []*api.Service, acked api.Index, now 
 }
 
 func serviceStatus(snap *api.Snapshot, svc *api.Service, tasks []*api.Task, acked api.Index, now time.Time) api.ServiceStatus {
+	if svc.Spec.Job != nil {
+		return jobStatus(snap, svc)
+	}
 	status := api.ServiceStatus{
 		Name: svc.Spec.Name, Mode: svc.Spec.Mode, Image: svc.Spec.Task.Image,
 		Ports: svc.Ports, Desired: svc.Spec.Replicas, Update: svc.Update, SpecVersion: svc.SpecVersion,

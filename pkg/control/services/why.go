@@ -140,6 +140,8 @@ func whyService(snap *api.Snapshot, svc *api.Service, acked api.Index, now time.
 	status := serviceStatus(snap, svc, tasks, acked, now)
 	why := &api.Why{Kind: api.KindService, ID: string(svc.ID), Name: svc.Spec.Name}
 	switch {
+	case status.Job != "":
+		why.State = "a job with triggers, " + status.Job
 	case svc.Spec.Mode.Job():
 		why.State = fmt.Sprintf("%d tasks run, %d of %d completed", status.Running, status.Completed, status.Desired)
 	case status.Completed > 0: // such as a migration

@@ -112,7 +112,9 @@ func running(s api.ServiceStatus) string {
 // state describes a service's progress.
 func state(s api.ServiceStatus) string {
 	text := running(s)
-	if s.Mode.Job() {
+	if s.Job != "" {
+		text = "job, " + s.Job
+	} else if s.Mode.Job() {
 		text = fmt.Sprintf("%d run, %d of %d completed", s.Running, s.Completed, s.Desired)
 	} else if s.Completed > 0 {
 		text += fmt.Sprintf(", %d completed", s.Completed)

@@ -33,6 +33,11 @@ type Flags struct {
 	Show                  func(line []byte) string // see lineJoiner
 }
 
+// Following returns the settings that follow one task's output, without its name.
+func Following() *Flags {
+	return &Flags{options: api.LogOptions{Follow: true}, since: "0s", until: "0s", noPrefix: true}
+}
+
 // Define adds the flags to a command.
 func (l *Flags) Define(cmd *cobra.Command) {
 	l.since, l.until = "0s", "0s"

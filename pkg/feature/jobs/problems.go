@@ -1,0 +1,49 @@
+package jobs
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
+)
+
+// patience is the least time after which a run that blocks its schedule seems to hang.
+const patience = time.Hour
+
+// problems returns the jobs that have failed since their last success, and the jobs that seem to hang.
+// A paused job is no problem.
+func problems(snap *api.Snapshot, now time.Time) (found []api.Problem) {
+	for _, svc := range jobsOf(snap) {
+		if svc.Spec.Job == nil || svc.Spec.Replicas == 0 {
+			continue
+		}
+		if why, do := problem(svc, now); why != "" {
+			found = append(found, api.Problem{Kind: api.KindService, Name: svc.Spec.Name, Why: why, Do: do})
+		}
+	}
+	return found
+}
+
+func problem(svc *api.Service, now time.Time) (why, do string) {
+	name := svc.Spec.Name
+	if _, err := parse(svc.Spec.Job.Schedules); err != nil {
+		return "the job's schedule does not work on this manager: " + err.Error(), "upgrade the manager's time zone data"
+	}
+	if run := svc.Job.Current(); run != nil && run.State == api.RunRunning && run.Skipped > 0 && svc.Spec.Job.Timeout == 0 {
+		limit := patience
+		if good := svc.Job.Last(func(r *api.JobRun) bool { return r.State == api.RunSucceeded }); good != nil {
+			limit = max(limit, 2*good.EndedAt.Sub(good.StartedAt))
+		}
+		if lasts := now.Sub(run.StartedAt); lasts > limit {
+			return fmt.Sprintf("run %d of the job has not ended after %s, and blocks the schedule", run.Number, overview.Duration(lasts)),
+				fmt.Sprintf("see `orch job logs %s`. `orch job stop %[1]s` ends the run, and x-orch.timeout limits later runs", name)
+		}
+	}
+	last := svc.Job.Last(func(r *api.JobRun) bool { return r.State == api.RunSucceeded || r.State == api.RunFailed })
+	if last == nil || last.State == api.RunSucceeded {
+		return "", ""
+	}
+	return fmt.Sprintf("run %d of the job has failed: %s", last.Number, last.Message),
+		fmt.Sprintf("see `orch job logs %s %d`, and fix the cause. The job is broken until a run succeeds: `orch job run %[1]s`", name, last.Number)
+}
