@@ -7,6 +7,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/attach"
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
+	"github.com/orch-dev/orch/cmd/orch/internal/stackfiles"
 	"github.com/orch-dev/orch/cmd/orch/internal/terminal"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/compose"
@@ -16,16 +17,21 @@ func newRunCommand(c *cli.Daemon) *cobra.Command {
 	run := &api.Run{}
 	var env, envFiles []string
 	var entrypoint string
+	var file runFile
 	var interactive, tty, noTTY bool
 	cmd := &cobra.Command{
-		Use:   "run SERVICE [COMMAND] [ARG...]",
+		Use:   "run [-c FILE] SERVICE [COMMAND] [ARG...]",
 		Short: "Run a one-off command in a new task of a service",
 		Long: `Run a one-off command, such as a migration or a shell, in a new task with a service's image,
-environment, secrets, networks and volumes. The task does not get the service's name, ports or
-health check. As with docker compose run, the command gets a terminal if you have one. The task is
-removed afterwards, also if the connection breaks. The exit status is the command's, or 125 if orch
-itself has failed.`,
-		Example: "  orch run blog_web rails db:migrate\n  orch run --entrypoint sh -u root blog_web",
+environment, secrets, networks and volumes. The task does not get the service's name, ports,
+hooks or health check. As with docker compose run, the command gets a terminal if you have one. The
+task is removed afterwards, also if the connection breaks. The exit status is the command's, or 125
+if orch itself has failed.
+
+With -c, the service is the version in a compose file, which need not be deployed. Its image is
+built if it has build, and its profile need not be enabled. Deployed services do not change. Give
+the stack's name with --stack or as STACK_SERVICE; otherwise orch finds it as orch deploy does.`,
+		Example: "  orch run blog_web rails db:migrate\n  orch run --entrypoint sh -u root blog_web\n  orch run -c compose.yaml blog_migrate",
 		Args:    cli.SomeArgs("a service, and possibly a command"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var err error
@@ -37,12 +43,16 @@ itself has failed.`,
 					return cli.Failure{Err: err, Status: attach.NotRun}
 				}
 			}
+			service, err := file.apply(cmd, c, run, args[0])
+			if err != nil {
+				return cli.Failure{Err: err, Status: attach.NotRun}
+			}
 			here := terminal.Is(cmd.InOrStdin()) && terminal.Is(cmd.OutOrStdout())
 			run.Stdin, run.TTY = interactive, !noTTY && (tty || here)
 			if run.TTY {
 				run.Size = attach.SizeOf(cmd.OutOrStdout())
 			}
-			return attach.Run(cmd, c, &api.AttachRequest{Task: args[0], Run: run}, run.Stdin, run.TTY)
+			return attach.Run(cmd, c, &api.AttachRequest{Task: service, Run: run}, run.Stdin, run.TTY)
 		},
 	}
 	f := cmd.Flags()
@@ -56,7 +66,45 @@ itself has failed.`,
 	f.BoolVar(&run.NoDeps, "no-deps", false, "do not wait for the services that this one depends on")
 	f.Bool("rm", true, "remove the task afterwards, as orch always does")
 	environmentFlags(cmd, &env, &envFiles)
+	file.define(cmd)
 	return cmd
+}
+
+// runFile has the flags that take the service from a compose file.
+type runFile struct {
+	files  stackfiles.Flags
+	images imageFlags
+	stack  string
+}
+
+func (f *runFile) define(cmd *cobra.Command) {
+	f.files.DefineFiles(cmd)
+	f.images.flags(cmd)
+	cmd.Flags().StringVar(&f.stack, "stack", "", "`name` of the compose file's stack")
+}
+
+// apply adds the compose file's service to a run, and builds its image. It returns the name for the request.
+func (f *runFile) apply(cmd *cobra.Command, c *cli.Daemon, run *api.Run, service string) (string, error) {
+	if !f.files.Given() {
+		for _, flag := range []string{"stack", "no-build", "resolve-image", "with-registry-auth"} {
+			if cmd.Flags().Changed(flag) {
+				return "", fmt.Errorf("--%s applies to a compose file: name one with -c", flag)
+			}
+		}
+		return service, nil
+	}
+	f.files.Deployed = func() ([]api.Service, error) { return deployedServices(cmd, c) }
+	req, builds, err := f.files.LoadService(cmd, f.stack, service)
+	if err != nil {
+		return "", err
+	}
+	if builds, err = f.images.prepare(cmd, req, builds); err != nil {
+		return "", err
+	}
+	defer cmd.SetOut(cmd.OutOrStdout())
+	cmd.SetOut(cmd.ErrOrStderr()) // standard output is the command's
+	run.File = req
+	return api.RunFromFile, buildAll(cmd, c, req, builds)
 }
 
 // entrypointWords splits the value of --entrypoint as docker compose does. One empty word means no entrypoint.

@@ -65,7 +65,11 @@ type Lifecycle interface {
 	// the order of the task's spec.
 	PlaceFiles(ctx context.Context, t *api.Task, contents [][]byte) error
 	RemoveFiles(id api.TaskID) error
+	// StartTask waits for the task's init containers, and then starts its program.
 	StartTask(ctx context.Context, t *api.Task) error
+	// Hook starts a command in the task's container, once for each name and each start of the container. It
+	// returns the command's state without waiting.
+	Hook(ctx context.Context, id api.TaskID, name string, hook *api.Hook) (api.HookState, error)
 	// RestartTask starts the task's exited container again.
 	RestartTask(ctx context.Context, t *api.Task) error
 	StopTask(ctx context.Context, id api.TaskID, grace time.Duration) error

@@ -56,7 +56,7 @@ func (r *taskRunner) copyImage(ctx context.Context, t *api.Task) error {
 	if r.hasImage(ctx, t) == nil {
 		return nil // another task has copied it meanwhile
 	}
-	sources, err := r.agent.Copies.Sources(ctx, api.ImageSourcesRequest{Task: t.ID, Digest: t.Spec.Pin.Digest, PullFailed: true})
+	sources, err := r.agent.Copies.Sources(ctx, api.ImageSourcesRequest{Task: t.ID, Image: t.Spec.Image, Digest: t.Spec.Pin.Digest, PullFailed: true})
 	if err != nil {
 		return managerError(op, err)
 	}

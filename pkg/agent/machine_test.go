@@ -36,6 +36,8 @@ type machine struct {
 
 	files map[api.TaskID][]string // placed and not removed
 
+	hooks map[string]time.Time // when each has begun
+
 	volumes  string // anonymous volumes of containers
 	exposed  uint16 // port of containers
 	adoptErr error
@@ -59,7 +61,7 @@ type machine struct {
 
 func newMachine() *machine {
 	return &machine{states: make(map[api.TaskID]api.ContainerState), links: make(map[api.TaskID]int), files: make(map[api.TaskID][]string),
-		names: make(map[api.TaskID]string), listeners: listening("0.0.0.0:80")}
+		names: make(map[api.TaskID]string), listeners: listening("0.0.0.0:80"), hooks: make(map[string]time.Time)}
 }
 
 func (m *machine) did(format string, args ...any) {

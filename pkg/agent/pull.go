@@ -73,7 +73,7 @@ func (r *taskRunner) copyOrWait(ctx context.Context, t *api.Task) (puller string
 	defer release()
 	askCtx, cancel := context.WithTimeout(ctx, adviceTimeout)
 	defer cancel()
-	sources, err := r.agent.Copies.Sources(askCtx, api.ImageSourcesRequest{Task: t.ID, Digest: t.Spec.Pin.Digest})
+	sources, err := r.agent.Copies.Sources(askCtx, api.ImageSourcesRequest{Task: t.ID, Image: t.Spec.Image, Digest: t.Spec.Pin.Digest})
 	switch {
 	case err != nil:
 		return "", err

@@ -38,6 +38,9 @@ func (r *taskRunner) observe(ctx context.Context, t *api.Task, state api.Contain
 		r.report(status)
 		return nil
 	}
+	if succeeded, err := r.postStart(ctx, t, state); !succeeded {
+		return err
+	}
 	switch state.Health {
 	case api.HealthNone:
 		if r.status.State != api.TaskRunning && !r.serves(t, state) {

@@ -147,7 +147,7 @@ func (r *taskRunner) restart(ctx context.Context, t *api.Task, state api.Contain
 	r.agent.Log.Info("no leader answers: restarted a task's container", "task", t.Name(), "id", r.id)
 	r.status.Restarts = api.Restarts{Count: r.status.Restarts.Count + 1, Last: r.restarts.ended.UTC().Round(0), Cause: cause}
 	r.agent.reports.status(r.id, r.status)
-	r.restarts, r.starting = restarts{exits: own}, time.Time{}
+	r.restarts, r.starting, r.started = restarts{exits: own}, time.Time{}, hookRun{}
 	r.events.send()
 	return true, nil
 }

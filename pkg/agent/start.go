@@ -33,7 +33,7 @@ const ownerPoll = 250 * time.Millisecond
 // start gets the image and launches the task.
 func (r *taskRunner) start(ctx context.Context, t *api.Task) error {
 	r.report(api.TaskStatus{State: api.TaskPreparing})
-	err := r.ensureImage(ctx, t)
+	err := r.ensureImages(ctx, t)
 	noImage := err != nil
 	if err == nil && t.NetworkOf != "" {
 		if owner, err := r.agent.Runtime.Task(ctx, t.NetworkOf); err != nil || owner.Phase != api.ContainerRunning {

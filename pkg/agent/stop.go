@@ -38,19 +38,23 @@ func (r *taskRunner) stop(ctx context.Context, t *api.Task, state api.ContainerS
 		if r.stopping.IsZero() {
 			r.stopping, r.told = r.agent.Now(), r.agent.Now()
 		}
-		left := t.Spec.StopGrace - r.agent.Now().Sub(r.stopping)
+		left := t.Spec.StopGrace - cmp.Or(r.stopped.began, r.agent.Now()).Sub(r.stopping) // pre_stop has its own time
 		r.watchClients(t, state)
-		began := r.agent.Now()
-		var err error
-		switch awaited := r.clients.awaited(); {
-		case len(r.clients.with(useKept, useRequest)) == 0:
-			err = r.agent.Runtime.StopTask(ctx, r.id, t.Spec.StopGrace)
-		case awaited != "" && left > min(pausePatience, t.Spec.StopGrace/4):
+		inUse := len(r.clients.with(useKept, useRequest)) > 0
+		if awaited := r.clients.awaited(); inUse && awaited != "" && r.stopped.began.IsZero() && left > min(pausePatience, t.Spec.StopGrace/4) {
 			r.tell(t, state, awaited)
 			r.again = pollInterval
 			return nil
-		default:
+		}
+		ended, err := r.preStop(ctx, t)
+		if !ended {
+			return err
+		}
+		began := r.agent.Now()
+		if inUse {
 			err = r.stopInUse(ctx, t, state, left)
+		} else {
+			err = r.agent.Runtime.StopTask(ctx, r.id, t.Spec.StopGrace)
 		}
 		if err != nil {
 			return err
@@ -61,8 +65,12 @@ func (r *taskRunner) stop(ctx context.Context, t *api.Task, state api.ContainerS
 		if state.ExitCode == killed && r.agent.Now().Sub(began) >= t.Spec.StopGrace {
 			message = fmt.Sprintf("killed after stop_grace_period (%v)", t.Spec.StopGrace)
 		}
+	} else if len(t.Spec.Lifecycle().PreStart) > 0 { // an init container may run
+		if err := r.agent.Runtime.StopTask(ctx, r.id, t.Spec.StopGrace); err != nil {
+			return err
+		}
 	}
-	r.report(api.TaskStatus{State: api.TaskShutdown, Message: message, ExitCode: state.ExitCode, ContainerID: state.ContainerID})
+	r.report(api.TaskStatus{State: api.TaskShutdown, Message: cmp.Or(r.stopped.failure, message), ExitCode: state.ExitCode, ContainerID: state.ContainerID})
 	return nil
 }
 

@@ -40,6 +40,8 @@ type taskRunner struct {
 	fetching int64         // round of the last prefetch
 	prefetch cell[prefetched]
 	restarts restarts
+	started  hookRun // post_start
+	stopped  hookRun // pre_stop
 }
 
 // pollInterval separates two looks at a container while no event will tell of a change.

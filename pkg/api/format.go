@@ -39,6 +39,8 @@ func (c *Change) Format() Format {
 		return FormatRecords
 	case svc != nil && svc.hasCanary():
 		return FormatRecords
+	case svc != nil && (svc.Spec.HasHooks() || svc.Previous.HasHooks() || svc.Deployed.HasHooks()), c.Task != nil && c.Task.Spec.Hooks != nil:
+		return FormatRecords
 	case svc != nil && svc.hasAccessRules():
 		return FormatAccess
 	case svc != nil && (routed(&svc.Spec) || routed(svc.Previous) || routed(svc.Deployed)),
@@ -104,6 +106,9 @@ func FormatWarning(snap *Snapshot, changes []Change) string {
 	}
 	if slices.ContainsFunc(changes, func(c Change) bool { return c.Service != nil && c.Service.Spec.Job != nil }) {
 		content = featureNames[FeatureJobs]
+	}
+	if format == FormatRecords && slices.ContainsFunc(changes, func(c Change) bool { return c.Service != nil && c.Service.Spec.HasHooks() }) {
+		content = featureNames[FeatureHooks]
 	}
 	return fmt.Sprintf("%s need format %d of the cluster's state: versions of orch older than %s can no longer read the state, "+
 		"even if you undo this change. To go back to such a version, you need a backup from before this change",

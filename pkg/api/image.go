@@ -95,6 +95,8 @@ type ImageContent interface {
 type ImageSourcesRequest struct {
 	Node NodeID `json:"node"`
 	Task TaskID `json:"task"`
+	// Image is the name of the image. It selects the image of one of the task's init containers.
+	Image string `json:"image,omitempty"`
 	// Digest is the digest to which the task is pinned. Without it, nodes are asked only for the pin's ID.
 	Digest string `json:"digest,omitempty"`
 	// PullFailed is set if the node has tried the registry. Until then, it pulls if it gets no sources.

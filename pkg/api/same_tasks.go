@@ -25,6 +25,13 @@ func (s *ServiceSpec) SameConstraints(next *ServiceSpec) bool {
 // removes such a name, that applies from the next restart.
 func (t TaskSpec) Same(next TaskSpec) bool {
 	next.RegistryAuth, next.Pin.Platforms = t.RegistryAuth, t.Pin.Platforms
+	if t.Hooks != nil && next.Hooks != nil && len(t.Hooks.PreStart) == len(next.Hooks.PreStart) {
+		hooks := *next.Hooks
+		hooks.PreStart, next.Hooks = slices.Clone(hooks.PreStart), &hooks
+		for i, old := range t.Hooks.PreStart {
+			hooks.PreStart[i].Pin.Platforms = old.Pin.Platforms
+		}
+	}
 	if slices.Equal(withValues(t.Env), withValues(next.Env)) {
 		next.Env = t.Env
 	}

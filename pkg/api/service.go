@@ -140,6 +140,8 @@ type ServiceSpec struct {
 	// DependsOn lists services of the same stack that must reach a condition before the first
 	// task of each version of this service starts.
 	DependsOn []Dependency `json:"dependsOn,omitempty"`
+	// PreStartStep is nil unless the service is a step of another service's pre_start.
+	PreStartStep *PreStartStep `json:"preStartStep,omitempty"`
 }
 
 // EndpointMode is what a service's DNS names resolve to.
@@ -279,6 +281,8 @@ type TaskSpec struct {
 	// StopGrace limits two waits: for open connections before the stop signal, and for the
 	// process before SIGKILL.
 	StopGrace time.Duration `json:"stopGrace"`
+	// Hooks run around the task's program; nil: none.
+	Hooks *Hooks `json:"hooks,omitempty"`
 	// Log configures the engine's log driver; nil: the engine's default.
 	Log *LogConfig `json:"log,omitempty"`
 	// Container holds rare engine options; nil: none.

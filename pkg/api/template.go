@@ -65,7 +65,7 @@ func (t *Task) Fill(text string, on *Node) string {
 // Filled returns the task with all placeholders replaced, or t itself if there are none.
 func (t *Task) Filled(on *Node) *Task {
 	s := &t.Spec
-	has := strings.Contains(s.Hostname, "{{") ||
+	has := len(s.Lifecycle().PreStart) > 0 || strings.Contains(s.Hostname, "{{") ||
 		slices.ContainsFunc(s.Env, func(e string) bool { return strings.Contains(e, "{{") }) ||
 		slices.ContainsFunc(s.Mounts, func(m Mount) bool { return strings.Contains(m.Source, "{{") })
 	if !has {
@@ -79,6 +79,17 @@ func (t *Task) Filled(on *Node) *Task {
 	}
 	for i, m := range c.Spec.Mounts {
 		c.Spec.Mounts[i].Source = t.Fill(m.Source, on)
+	}
+	if s.Hooks != nil {
+		hooks := *s.Hooks
+		c.Spec.Hooks, hooks.PreStart = &hooks, nil
+		for _, step := range s.Hooks.PreStart {
+			step.Env = slices.Clone(step.Env)
+			for i, e := range step.Env {
+				step.Env[i] = t.Fill(e, on)
+			}
+			hooks.PreStart = append(hooks.PreStart, step)
+		}
 	}
 	return &c
 }

@@ -70,6 +70,14 @@ func (n *Node) ValidateAddr() error {
 
 // Validate makes all checks that need no state of the cluster.
 func (r *DeployRequest) Validate() error {
+	if err := r.ValidateRun(); err != nil {
+		return err
+	}
+	return r.validateSidecars()
+}
+
+// ValidateRun is Validate for Run.File, whose service may have the network of a deployed service.
+func (r *DeployRequest) ValidateRun() error {
 	if err := ValidateName("stack", r.Stack); err != nil {
 		return err
 	}
@@ -109,7 +117,7 @@ func (r *DeployRequest) Validate() error {
 			}
 		}
 	}
-	return r.validateSidecars()
+	return nil
 }
 
 // Validate checks the name. Compose files may use any name, so only its length is limited.
@@ -168,7 +176,7 @@ func (s *ServiceSpec) problem(networks map[string]bool) string {
 			return "a published port needs a target port and the protocol tcp or udp"
 		}
 	}
-	return cmp.Or(s.networkProblem(), s.httpProblem(), s.backupsProblem(), s.hookProblem())
+	return cmp.Or(s.networkProblem(), s.httpProblem(), s.backupsProblem(), s.hookProblem(), s.lifecycleProblem())
 }
 
 // ValidateUpdates checks the configuration of updates and rollbacks. Empty orders and actions are

@@ -21,6 +21,7 @@ func (p *Plan) check() error {
 		checkNetworkModes(p.after, specsOf(p.ChangedIn(networking))),
 		checkSidecars(p.after, p.ChangedIn(replicas, networking)),
 		p.checkCanaries(),
+		p.checkHooks(),
 	)
 	if err != nil {
 		return err

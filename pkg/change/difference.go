@@ -41,7 +41,7 @@ var (
 	secretName = regexp.MustCompile(`(?i)` + secretWords)
 	// secretArgument matches the value in "--password x", "token=x" and "scheme://user:x@".
 	secretArgument = regexp.MustCompile(`(?i)(-[\w-]*(?:` + secretWords + `)[\w-]*"? "?|[\w-]*(?:` + secretWords + `)[\w-]*=)[^\s"]+|(://[^\s:/@]*:)[^\s@]+`)
-	hiddenPath     = regexp.MustCompile(`^environment\.|^logging\.options\.|\.driverOptions\.|Headers\.|\.content$|^credentials$`)
+	hiddenPath     = regexp.MustCompile(`(^|\]\.)environment\.|^logging\.options\.|\.driverOptions\.|Headers\.|\.content$|^credentials$`)
 )
 
 // secretPath reports whether a field's value is never shown. Plans end up in the logs of CI jobs.
@@ -94,6 +94,8 @@ func specFields(spec *api.ServiceSpec) fields {
 	for _, d := range rest.DependsOn {
 		out["depends_on."+d.Service] = string(d.Condition)
 	}
+	out.addHookFields(task.Lifecycle())
+	task.Hooks = nil
 	if auth := task.RegistryAuth; auth != nil {
 		out["credentials"] = fmt.Sprint(*auth)
 	}

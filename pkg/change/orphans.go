@@ -17,7 +17,9 @@ func orphans(snap *api.Snapshot, req *api.DeployRequest) []*api.Service {
 	for _, name := range req.Disabled {
 		defined[name] = true
 	}
-	return slices.DeleteFunc(api.Sorted(snap.Services), func(s *api.Service) bool { return s.Stack != req.Stack || defined[s.Spec.Name] })
+	return slices.DeleteFunc(api.Sorted(snap.Services), func(s *api.Service) bool {
+		return s.Stack != req.Stack || defined[s.Spec.Name] || s.Spec.PreStartStep != nil // see followPreStart
+	})
 }
 
 func names(services []*api.Service) string {

@@ -60,6 +60,7 @@ func Make(in Input, edits ...Edit) (*Plan, error) {
 			return nil, err
 		}
 	}
+	p.followPreStart()
 	if err := p.check(); err != nil {
 		return nil, err
 	}

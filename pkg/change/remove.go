@@ -75,6 +75,9 @@ func removals(services []*api.Service) (changes []api.Change) {
 // warnDependents warns about services that depend on removed ones.
 func warnDependents(snap *api.Snapshot, removed []*api.Service) (warnings []string) {
 	for _, svc := range find.Services(snap, "") {
+		if step := svc.Spec.PreStartStep; step != nil && snap.ServiceByName(step.Of) == nil {
+			continue // it is removed with its service
+		}
 		for _, d := range svc.Spec.DependsOn {
 			if slices.ContainsFunc(removed, func(r *api.Service) bool { return r.Spec.Name == d.Service }) {
 				warnings = append(warnings, fmt.Sprintf("%s depends on %s: its first start and its updates wait until %s is deployed again", svc.Spec.Name, d.Service, d.Service))

@@ -2,7 +2,6 @@ package change
 
 import (
 	"cmp"
-	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
@@ -15,14 +14,11 @@ const maxRunName = 63
 type Run struct{ *api.RunTaskRequest }
 
 func (e Run) apply(p *Plan) error {
-	svc, err := find.ServiceNamed(p.after, e.Service)
-	if err == nil && svc == nil {
-		svc, err = find.Service(p.after, e.Service)
-	}
+	id := api.ServiceID(p.in.NewID())
+	svc, err := e.model(p, id)
 	if err != nil {
 		return err
 	}
-	id := api.ServiceID(p.in.NewID())
 	next := &api.Service{ID: id, Spec: runSpec(&svc.Spec, id, &e.Run)}
 	next.Spec.Task.Attended.Stack, next.Spec.Task.Attended.Session = svc.Stack, e.Session
 	next.Spec.Task.Attended.Session.At = p.in.Now
@@ -30,13 +26,29 @@ func (e Run) apply(p *Plan) error {
 	return nil
 }
 
-// runSpec returns the spec of a service with one task, like those of spec but without their ports and
-// names.
-func runSpec(spec *api.ServiceSpec, id api.ServiceID, run *api.Run) api.ServiceSpec {
+// model returns the service whose task the run imitates.
+func (e Run) model(p *Plan, id api.ServiceID) (*api.Service, error) {
+	if e.Run.File != nil {
+		return p.runFromFile(e.Run.File, id, e.Run.NoDeps)
+	}
+	svc, err := find.ServiceNamed(p.after, e.Service)
+	if err == nil && svc == nil {
+		return find.Service(p.after, e.Service)
+	}
+	return svc, err
+}
+
+// runName returns the name of a run's copy of an object.
+func runName(name string, id api.ServiceID) string {
 	suffix := "_run_" + string(id[:min(6, len(id))])
-	name := spec.Name[:min(len(spec.Name), maxRunName-len(suffix))] + suffix
+	return name[:min(len(name), maxRunName-len(suffix))] + suffix
+}
+
+// runSpec returns the spec of a service with one task, like those of spec but without their ports, names
+// and hooks.
+func runSpec(spec *api.ServiceSpec, id api.ServiceID, run *api.Run) api.ServiceSpec {
 	task := spec.Task
-	task.Singleton, task.Forced = false, 0
+	task.Singleton, task.Forced, task.Hooks = false, 0, nil
 	task.Health = &api.Healthcheck{Test: []string{"NONE"}}
 	task.Env = changedEnv(task.Env, run.Env, nil)
 	task.User, task.WorkingDir = cmp.Or(run.User, task.User), cmp.Or(run.WorkingDir, task.WorkingDir)
@@ -55,11 +67,13 @@ func runSpec(spec *api.ServiceSpec, id api.ServiceID, run *api.Run) api.ServiceS
 	placement := spec.Placement
 	placement.Preferences, placement.MaxReplicasPerNode = nil, 0
 	out := api.ServiceSpec{
-		Name: name, Labels: spec.Labels, Mode: api.ModeReplicatedJob, Replicas: 1, Task: task, Networks: spec.Networks, Links: spec.Links,
+		Name: runName(spec.Name, id), Labels: spec.Labels, Mode: api.ModeReplicatedJob, Replicas: 1, Task: task, Networks: spec.Networks, Links: spec.Links,
 		EndpointMode: api.EndpointDNSRR, Placement: placement, Restart: api.RestartPolicy{Condition: api.RestartNone},
 	}
-	if !run.NoDeps {
-		out.DependsOn = slices.Clone(spec.DependsOn)
+	for _, d := range spec.DependsOn {
+		if !run.NoDeps && !api.IsStepName(d.Service, spec.Name) {
+			out.DependsOn = append(out.DependsOn, d)
+		}
 	}
 	return out
 }

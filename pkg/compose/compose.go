@@ -39,6 +39,8 @@ type Options struct {
 	// Deployed returns the cluster's services, whose labels may define middlewares and routers. Load calls
 	// Deployed only for files that need those labels. If Deployed is nil, other stacks are ignored.
 	Deployed func() ([]api.Service, error)
+	// Enable names a service whose profiles are enabled too.
+	Enable string
 }
 
 // Project is a stack, ready to be deployed. All lists are sorted by name, except Builds.

@@ -72,9 +72,10 @@ func (c *converter) convert() {
 	c.labelRoutes()
 	c.checkRoutes()
 	c.blindProxies()
+	c.backups()
+	c.hooks()
 	c.networks()
 	c.volumes()
-	c.backups()
 	c.files()
 	c.publishedOnce()
 	c.cycles()
@@ -116,7 +117,11 @@ func (c *converter) defaultNetwork() {
 }
 
 func (c *converter) service(name string, in types.ServiceConfig) api.ServiceSpec {
-	at := "services." + name
+	return c.serviceAt("services."+name, name, in)
+}
+
+// serviceAt converts the service at a path of the files.
+func (c *converter) serviceAt(at, name string, in types.ServiceConfig) api.ServiceSpec {
 	image := c.build(at, name, in)
 	deploy := in.Deploy
 	if deploy == nil {

@@ -31,7 +31,7 @@ type rule struct {
 const notYet = "not supported yet"
 
 // rules has a row for every key of the compose specification.
-var rules = join(topLevelRules, jobRules, serviceRules, httpRules, buildRules, deployRules, networkRules, volumeRules, backupRules, fileRules)
+var rules = join(topLevelRules, jobRules, serviceRules, hookRules, httpRules, buildRules, deployRules, networkRules, volumeRules, backupRules, fileRules)
 
 var topLevelRules = []rule{
 	{"name", differs, "the stack's name, unless the command line has one"},
@@ -161,9 +161,6 @@ var serviceRules = []rule{
 	{"services.*.ports.[].protocol", honoured, ""},
 	{"services.*.ports.[].published", differs, "refused if a process on a node listens on the port, except on 127.0.0.1: the service would get that process's clients"},
 	{"services.*.ports.[].target", honoured, ""},
-	{"services.*.post_start", refused, "hooks are not supported yet; do it in the entrypoint"},
-	{"services.*.pre_start", refused, "hooks are not supported yet; do it in the entrypoint"},
-	{"services.*.pre_stop", refused, "hooks are not supported yet; handle the stop signal instead"},
 	{"services.*.privileged", honoured, ""},
 	{"services.*.profiles", honoured, ""},
 	{"services.*.provider", refused, "providers are not supported; a service needs an image"},

@@ -20,6 +20,10 @@ func TestEveryKeyHasARule(t *testing.T) {
 
 // hasRule reports whether path, or a parent that is not honoured, is in the table.
 func hasRule(path string) bool {
+	if rest, ok := strings.CutPrefix(path, preStartItem+"."); ok {
+		key, _, _ := strings.Cut(rest, ".")
+		path = parentPattern(preStartItem, key) + "." + rest
+	}
 	if _, ok := rules[path]; ok {
 		return true
 	}

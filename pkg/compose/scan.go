@@ -249,6 +249,7 @@ func (s *scan) key(key, value *yaml.Node, path, pattern string) {
 		return
 	}
 	at := below1(path, name)
+	pattern = parentPattern(pattern, name)
 	known := below[pattern]
 	child := below1(pattern, name)
 	if !slices.Contains(known, name) {
@@ -267,7 +268,7 @@ func (s *scan) key(key, value *yaml.Node, path, pattern string) {
 			}
 			return
 		default:
-			s.fail(key, at, "unknown key", cmp.Or(pastedHint(name), didYouMean(name, pattern)))
+			s.fail(key, at, "unknown key", cmp.Or(pastedHint(name), didYouMean(name, pattern), misspelledInStep(name, pattern)))
 			return
 		}
 	}

@@ -88,6 +88,7 @@ func (s *scan) check(n *yaml.Node, value, at, pattern string) {
 var secretive = []string{
 	"services.*.annotations", "services.*.build.args", "services.*.build.labels", "services.*.command", "services.*.deploy.labels",
 	"services.*.entrypoint", "services.*.environment", "services.*.healthcheck.test", "services.*.labels", "services.*.logging.options",
+	"services.*.post_start", "services.*.pre_stop",
 	"configs.*.content", "volumes.*.driver_opts", backupKey + ".dump",
 }
 

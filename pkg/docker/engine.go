@@ -67,6 +67,7 @@ type Engine struct {
 	// outOfMemory holds the IDs of containers with an "oom" event. Docker 20.10 does not
 	// set OOMKilled if the event arrives after the container has exited.
 	outOfMemory sync.Map
+	hookOutput  hookOutputs
 	attended    sync.Map     // IDs of the tasks that Attend has started
 	lastEvent   atomic.Int64 // when the last event that Watch received happened, Unix time in ns
 

@@ -18,7 +18,7 @@ const (
 	LabelService = "orch.service"
 	LabelStack   = "orch.stack"
 	LabelSlot    = "orch.slot" // 0 for a task of a global service
-	LabelRole    = "orch.role" // RoleSandbox or RoleTask
+	LabelRole    = "orch.role" // RoleSandbox, RoleTask or RoleInit
 	LabelLab     = "orch.lab"
 	LabelLabNode = "orch.lab-node"
 	LabelVolume  = "orch.volume" // the volume's name in the spec
@@ -35,6 +35,7 @@ const (
 
 	RoleSandbox = "sandbox"
 	RoleTask    = "task"
+	RoleInit    = "init" // runs before the task's application
 )
 
 // labels returns the labels of one of t's containers. They override a user's labels of the

@@ -30,7 +30,7 @@ func (e *Engine) Attend(ctx context.Context, id api.TaskID, find func() *api.Tas
 	if t == nil {
 		return 0, api.Errorf(api.CodeNotFound, "the task was removed")
 	}
-	if err := e.ownFiles(ctx, t); err != nil {
+	if err := e.ownFiles(ctx, t, found); err != nil {
 		return 0, dockerd.ForUsers(err)
 	}
 	always := context.WithoutCancel(ctx)

@@ -49,6 +49,9 @@ func (e *Engine) states(ctx context.Context, labels ...string) (map[api.TaskID]a
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(4)
 	for _, c := range found {
+		if c.Labels[LabelRole] == RoleInit {
+			continue
+		}
 		g.Go(func() error {
 			res, err := e.cli().ContainerInspect(ctx, c.ID, client.ContainerInspectOptions{})
 			if cerrdefs.IsNotFound(err) { // removed since the list

@@ -57,7 +57,10 @@ func (e *Engine) StartTask(ctx context.Context, t *api.Task) error {
 	if found != nil && found.Status != container.StateCreated || t.Spec.Attended != nil { // Attend starts it
 		return nil
 	}
-	if err := e.ownFiles(ctx, t); err != nil {
+	if err := e.runInitContainers(ctx, t, opts); err != nil {
+		return err
+	}
+	if err := e.ownFiles(ctx, t, opts.Name); err != nil {
 		return dockerd.ForUsers(err)
 	}
 	_, err = e.cli().ContainerStart(ctx, opts.Name, client.ContainerStartOptions{})
@@ -87,7 +90,7 @@ func hasSubpath(spec *api.TaskSpec) bool {
 func (e *Engine) StopTask(ctx context.Context, id api.TaskID, grace time.Duration) error {
 	op := "stop task " + string(id)
 	defer e.beginStop(id)()
-	found, err := e.list(ctx, taskLabel(id), LabelRole+"="+RoleTask)
+	found, err := e.programs(ctx, id)
 	if err != nil {
 		return dockerd.Wrap(op, err)
 	}
@@ -104,7 +107,7 @@ func (e *Engine) StopTask(ctx context.Context, id api.TaskID, grace time.Duratio
 // Afterwards nothing of the task runs or can be started.
 func (e *Engine) EndTask(ctx context.Context, id api.TaskID) error {
 	op := "end task " + string(id)
-	found, err := e.list(ctx, taskLabel(id), LabelRole+"="+RoleTask)
+	found, err := e.programs(ctx, id)
 	if err != nil {
 		return dockerd.Wrap(op, err)
 	}

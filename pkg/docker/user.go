@@ -19,14 +19,14 @@ import (
 
 var numericUser = regexp.MustCompile(`^[0-9]+:[0-9]+$`)
 
-// ownFiles gives secrets and configs to the user that the task's application runs as. The application's
+// ownFiles gives secrets and configs to the user that one of the task's containers runs as. That
 // container must exist and not run yet.
-func (e *Engine) ownFiles(ctx context.Context, t *api.Task) error {
+func (e *Engine) ownFiles(ctx context.Context, t *api.Task, container string) error {
 	ofTask := func(f api.FileRef) bool { return f.TaskUser || f.TaskGroup }
 	if !slices.ContainsFunc(t.Spec.Files, ofTask) {
 		return nil
 	}
-	res, err := e.cli().ContainerInspect(ctx, taskName(t), client.ContainerInspectOptions{})
+	res, err := e.cli().ContainerInspect(ctx, container, client.ContainerInspectOptions{})
 	if err != nil {
 		return err
 	}

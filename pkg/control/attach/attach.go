@@ -23,5 +23,4 @@ func New(m *feature.Manager, self *rpc.Client) *Server {
 func (s *Server) Serve(mux *rpc.Mux) {
 	rpc.ServeDuplex(mux, api.CallAttach, s.Attach)
 	rpc.Serve(mux, api.CallOpenTask, s.OpenTask)
-	rpc.Serve(mux, api.CallRunTask, s.Run)
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
@@ -21,16 +20,6 @@ const (
 	runQuiet = 2 * time.Second
 )
 
-// Run creates the service for a task of `orch run`. A manager calls it for the user.
-func (s *Server) Run(ctx context.Context, req *api.RunTaskRequest) (*api.OpenedRun, error) {
-	plan, index, err := s.Commit(ctx, change.Run{RunTaskRequest: req})
-	if err != nil {
-		return nil, err
-	}
-	svc := plan.Outcomes[0].Service
-	return &api.OpenedRun{ID: svc.ID, Name: svc.Spec.Name, Index: index}, nil
-}
-
 // attachRun runs a new task for a user, and removes it.
 func (s *Server) attachRun(ctx context.Context, req *api.AttachRequest, session api.Session, user *rpc.Duplex) error {
 	own := rpc.WithRead(rpc.WithCaller(ctx, rpc.Caller{Local: true}), api.ReadLeased)
@@ -38,6 +27,7 @@ func (s *Server) attachRun(ctx context.Context, req *api.AttachRequest, session 
 	if err != nil {
 		return oldLeader(err, session.What)
 	}
+	req.Run.File = nil // the task's node gets its secrets as for any task
 	defer func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(own), runRemoval)
 		defer cancel()

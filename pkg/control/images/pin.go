@@ -20,9 +20,8 @@ type Pinned struct {
 	Refreshed map[string]bool
 }
 
-// Pin pins the image of each service to one content, which all its tasks run. It refuses images
-// that no node has and no node can pull.
-func (s *Server) Pin(ctx context.Context, req *api.DeployRequest) (res Pinned, err error) {
+// pinServices is Pin without regard to pre_start.
+func (s *Server) pinServices(ctx context.Context, req *api.DeployRequest) (res Pinned, err error) {
 	snap, beside, lookups := s.Replica.Snapshot(), s.BesideCaller(ctx), make(map[lookupKey]*imageLookup)
 	of := make([]*imageLookup, len(req.Services)) // nil: the service keeps the pin that it has
 	var wg sync.WaitGroup

@@ -24,7 +24,7 @@ func (s *Server) ImageSources(ctx context.Context, req *api.ImageSourcesRequest)
 	if task == nil || caller == nil || task.NodeID != req.Node {
 		return nil, api.Errorf(api.CodeNotFound, "node %s has no task %s", req.Node, req.Task)
 	}
-	image, pin := neededImage(task)
+	image, pin := askedImage(task, req.Image)
 	if req.Digest != "" && req.Digest != pin.Digest {
 		return nil, api.Errorf(api.CodeNotFound, "task %s no longer needs image %s", req.Task, atDigest(image, req.Digest))
 	}

@@ -29,6 +29,7 @@ func (s *Server) Serve(mux *rpc.Mux) {
 	rpc.Serve(mux, api.CallSetService, s.SetService)
 	rpc.Serve(mux, api.CallUpdate, s.Update)
 	rpc.Serve(mux, api.CallRestart, s.Restart)
+	rpc.Serve(mux, api.CallRunTask, s.Run)
 	rpc.Serve(mux, api.CallSteer, s.Steer)
 	rpc.Serve(mux, api.CallScale, s.Scale)
 	rpc.Serve(mux, api.CallRemoveServices, s.RemoveServices)

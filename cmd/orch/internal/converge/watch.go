@@ -79,7 +79,7 @@ func (w *stackWatch) assess(status *api.StackStatus) error {
 	if len(w.Services) > 0 {
 		only := *status
 		only.Services = slices.DeleteFunc(slices.Clone(status.Services), func(s api.ServiceStatus) bool {
-			return !slices.Contains(w.Services, s.Name) && !isAdded(s.Name)
+			return !slices.Contains(w.Services, s.Name) && !isAdded(s.Name) && !isAwaitedStep(status, w.Services, s.Name)
 		})
 		status = &only
 	}

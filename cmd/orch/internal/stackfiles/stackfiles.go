@@ -36,15 +36,44 @@ type Flags struct {
 
 // Define adds the flags to a command.
 func (s *Flags) Define(cmd *cobra.Command) {
-	cmd.Flags().StringArrayVarP(&s.files, "compose-file", "c", nil, "compose `file`, or - for standard input; later files override earlier ones")
-	cmd.Flags().VarP(cmd.Flags().Lookup("compose-file").Value, "file", "f", "compose `file`, same as -c: the name of the flag in docker compose") // one value, to keep the order of mixed flags
+	s.DefineFiles(cmd)
 	cmd.Flags().StringArrayVar(&s.envFiles, "env-file", nil, "`file` of variables, instead of .env")
 	cmd.Flags().StringArrayVar(&s.profiles, "profile", nil, "also deploy services of this `profile`")
+}
+
+// DefineFiles adds only the flags that name compose files.
+func (s *Flags) DefineFiles(cmd *cobra.Command) {
+	cmd.Flags().StringArrayVarP(&s.files, "compose-file", "c", nil, "compose `file`, or - for standard input; later files override earlier ones")
+	cmd.Flags().VarP(cmd.Flags().Lookup("compose-file").Value, "file", "f", "compose `file`, same as -c: the name of the flag in docker compose") // one value, to keep the order of mixed flags
 }
 
 // Load reads the compose files into a request, and prints their warnings. args may contain the
 // stack's name.
 func (s *Flags) Load(cmd *cobra.Command, args []string) (*api.DeployRequest, *compose.Project, error) {
+	in, err := s.read(cmd)
+	if err != nil {
+		return nil, nil, err
+	}
+	stack := ""
+	if len(args) > 0 {
+		stack = args[0]
+	}
+	project, err := in.load(cmd, stack)
+	if err != nil {
+		return nil, nil, err
+	}
+	cli.PrintWarnings(cmd, slices.Concat(in.warnings, project.Warnings))
+	return request(project), project, nil
+}
+
+// inputs are the compose files and variables of a command.
+type inputs struct {
+	sources  []compose.Source
+	options  compose.Options
+	warnings []compose.Problem
+}
+
+func (s *Flags) read(cmd *cobra.Command) (*inputs, error) {
 	env, unset := environment(), []compose.Problem(nil)
 	if len(s.envFiles) == 0 {
 		s.envFiles = composeEnvFiles(env)
@@ -57,20 +86,20 @@ func (s *Flags) Load(cmd *cobra.Command, args []string) (*api.DeployRequest, *co
 	}
 	if len(s.envFiles) > 0 || len(s.files) == 0 { // this directory's .env may set COMPOSE_FILE
 		if err := complete("."); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
 	files, others, err := s.names(env)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	dir, err := filepath.Abs(filepath.Dir(files[0]))
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	if len(s.envFiles) == 0 { // --env-file may be a pipe, and was read above
 		if err := complete(dir); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
 	if len(s.profiles) > 0 {
@@ -78,20 +107,21 @@ func (s *Flags) Load(cmd *cobra.Command, args []string) (*api.DeployRequest, *co
 	}
 	sources, err := readSources(cmd.InOrStdin(), files)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	stack := ""
-	if len(args) > 0 {
-		stack = args[0]
+	return &inputs{sources, compose.Options{Env: env, WorkingDir: dir, Deployed: s.Deployed}, slices.Concat(others, unset)}, nil
+}
+
+// load converts the files. It prints the warnings only together with an error.
+func (in *inputs) load(cmd *cobra.Command, stack string) (*compose.Project, error) {
+	project, err := compose.Load(cmd.Context(), stack, in.sources, in.options)
+	if problems, ok := errors.AsType[*compose.Problems](err); ok {
+		cli.PrintWarnings(cmd, problems.Warnings)
 	}
-	project, err := compose.Load(cmd.Context(), stack, sources, compose.Options{Env: env, WorkingDir: dir, Deployed: s.Deployed})
-	if err != nil {
-		if problems, ok := errors.AsType[*compose.Problems](err); ok {
-			cli.PrintWarnings(cmd, problems.Warnings)
-		}
-		return nil, nil, err
-	}
-	cli.PrintWarnings(cmd, slices.Concat(others, unset, project.Warnings))
+	return project, err
+}
+
+func request(project *compose.Project) *api.DeployRequest {
 	req := &api.DeployRequest{Stack: project.Stack, Services: project.Services, Files: project.Files, Pull: project.Pull, CreatePaths: project.CreatePaths}
 	req.Disabled = project.Disabled
 	for _, n := range project.Networks {
@@ -102,7 +132,7 @@ func (s *Flags) Load(cmd *cobra.Command, args []string) (*api.DeployRequest, *co
 			req.ExternalVolumes = append(req.ExternalVolumes, v.Name)
 		}
 	}
-	return req, project, nil
+	return req
 }
 
 // composeEnvFiles returns the files of variables that settings of docker compose name instead of

@@ -1,0 +1,142 @@
+package change
+
+import (
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+// A step of pre_start is a job on which its service depends: see api.PreStartStep. So a step is placed, awaited
+// and reported like any migration. This file keeps the steps in line with their service, whatever the edit.
+
+// followPreStart runs the steps of each service that gets a new version, and removes the steps that no
+// service needs any more.
+func (p *Plan) followPreStart() {
+	for _, step := range api.Sorted(p.after.Services) {
+		if step.Spec.PreStartStep == nil {
+			continue
+		}
+		owner := p.after.ServiceByName(step.Spec.PreStartStep.Of)
+		needed := api.Dependency{Service: step.Spec.Name, Condition: api.DependencyCompleted}
+		if owner == nil || !slices.Contains(owner.Spec.DependsOn, needed) {
+			p.remove([]*api.Service{step})
+		} else if old := p.in.Snapshot.Services[owner.ID]; old != nil && isNewVersion(old, owner) {
+			p.repeatStep(step, &old.Spec, &owner.Spec)
+		}
+	}
+	for _, svc := range p.services() {
+		p.forgetRemovedSteps(svc)
+	}
+}
+
+// isNewVersion reports whether next has other tasks than old. A restart and a rollback are no new version.
+func isNewVersion(old, next *api.Service) bool {
+	spec := next.Spec
+	spec.Task.Forced = old.Spec.Task.Forced
+	return !next.Update.IsRollback() && !old.Spec.SameTasks(&spec)
+}
+
+// repeatStep makes a step run for the next version of its service.
+func (p *Plan) repeatStep(step *api.Service, old, next *api.ServiceSpec) {
+	spec := step.Spec
+	named := slices.IndexFunc(p.Outcomes, func(o Outcome) bool { return o.Service.ID == step.ID })
+	if named < 0 { // the service was changed by hand
+		spec = inherited(spec, old, next)
+	}
+	if before := p.in.Snapshot.Services[step.ID]; before != nil && before.Spec.SameTasks(&spec) {
+		spec.Task.Forced++
+	} else if named >= 0 {
+		return // it runs anyway
+	}
+	repeated := step.WithSpec(spec, p.in.Now)
+	if named < 0 {
+		p.put(repeated, api.ActionUpdated)
+		return
+	}
+	p.Outcomes[named].Service, p.Outcomes[named].Action = repeated, api.ActionUpdated
+	p.Add(api.Change{Service: repeated})
+}
+
+// inherited returns a step's spec after its service has changed from old to next. The step keeps the settings
+// in which it differs from the service.
+func inherited(step api.ServiceSpec, old, next *api.ServiceSpec) api.ServiceSpec {
+	task := &step.Task
+	if !step.PreStartStep.OwnImage {
+		task.Image, task.Pin, task.RegistryAuth = next.Task.Image, next.Task.Pin, next.Task.RegistryAuth
+	}
+	follow(&task.Files, old.Task.Files, next.Task.Files)
+	follow(&task.Mounts, old.Task.Mounts, next.Task.Mounts)
+	follow(&task.User, old.Task.User, next.Task.User)
+	follow(&task.WorkingDir, old.Task.WorkingDir, next.Task.WorkingDir)
+	follow(&task.Entrypoint, old.Task.Entrypoint, next.Task.Entrypoint)
+	follow(&task.Limits, old.Task.Limits, next.Task.Limits)
+	follow(&step.Networks, old.Networks, next.Networks)
+	follow(&step.Placement.Constraints, old.Placement.Constraints, next.Placement.Constraints)
+	own := slices.DeleteFunc(slices.Clone(task.Env), func(v string) bool { return slices.Contains(old.Task.Env, v) })
+	task.Env = changedEnv(next.Task.Env, own, nil)
+	return step
+}
+
+func follow[T any](field *T, old, next T) {
+	if reflect.DeepEqual(*field, old) {
+		*field = next
+	}
+}
+
+// forgetRemovedSteps ends a service's dependency on steps that do not exist. A rollback can bring such a
+// dependency back, and the next restart would wait forever.
+func (p *Plan) forgetRemovedSteps(svc *api.Service) {
+	var kept []api.Dependency
+	for _, d := range svc.Spec.DependsOn {
+		if !api.IsStepName(d.Service, svc.Spec.Name) || p.after.ServiceByName(d.Service) != nil {
+			kept = append(kept, d)
+		}
+	}
+	if len(kept) < len(svc.Spec.DependsOn) {
+		next := *svc
+		next.Spec.DependsOn = kept
+		p.Add(api.Change{Service: &next})
+	}
+}
+
+// checkHooks refuses hooks while some nodes would ignore them.
+func (p *Plan) checkHooks() error {
+	if !slices.ContainsFunc(p.ChangedIn(hooks), func(svc *api.Service) bool { return svc.Spec.HasHooks() }) {
+		return nil
+	}
+	return api.NeedUpgrade(api.Sorted(p.after.Nodes), api.FeatureHooks)
+}
+
+func hooks(old, next *api.ServiceSpec) bool { return old.HasHooks() != next.HasHooks() }
+
+// addHookFields adds the settings of hooks to the fields of a spec.
+func (out fields) addHookFields(all api.Hooks) {
+	add := func(at string, env []string, rest fields) {
+		for path, value := range rest {
+			out[at+"."+path] = value
+		}
+		for _, variable := range env {
+			name, _, _ := strings.Cut(variable, "=")
+			out[at+".environment."+name] = variable
+		}
+	}
+	for i, c := range all.PreStart {
+		env, pin := c.Env, shortPin(c.Pin)
+		c.Env, c.Pin = nil, api.ImagePin{}
+		rest := fieldsOf("", c)
+		rest["image content"] = pin
+		add(itemPath("pre_start", i), env, rest)
+	}
+	for key, list := range map[string][]api.Hook{"post_start": all.PostStart, "pre_stop": all.PreStop} {
+		for i, h := range list {
+			env := h.Env
+			h.Env = nil
+			add(itemPath(key, i), env, fieldsOf("", h))
+		}
+	}
+}
+
+func itemPath(key string, index int) string { return key + "[" + strconv.Itoa(index) + "]" }

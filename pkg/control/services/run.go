@@ -1,0 +1,34 @@
+package services
+
+import (
+	"context"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/change"
+)
+
+// Run creates the service for a task of `orch run`. A manager calls it for the user.
+func (s *Server) Run(ctx context.Context, req *api.RunTaskRequest) (*api.OpenedRun, error) {
+	var edit prepared
+	if file := req.Run.File; file != nil {
+		if len(file.Services) != 1 {
+			return nil, api.Errorf(api.CodeInvalid, "a run needs one service of the compose file, not %d", len(file.Services))
+		}
+		spec := &file.Services[0]
+		spec.Ports, spec.HTTP, spec.Backups, spec.Task.Hooks = nil, nil, nil, nil // a run gets none
+		if err := file.ValidateRun(); err != nil {
+			return nil, err
+		}
+		var err error
+		if edit, _, err = s.askNodesFor(ctx, file); err != nil {
+			return nil, err
+		}
+	}
+	edit.Edit = change.Run{RunTaskRequest: req}
+	plan, index, _, err := s.commitPrepared(ctx, edit)
+	if err != nil {
+		return nil, err
+	}
+	svc := plan.Outcomes[0].Service
+	return &api.OpenedRun{ID: svc.ID, Name: svc.Spec.Name, Index: index}, nil
+}
