@@ -38,9 +38,10 @@ func loadModel(ctx context.Context, stack string, sources []Source, opts Options
 			o.SkipResolveEnvironment = true // done below, with line numbers
 			o.SkipResolveLabels = true
 		})
-		if err == nil && len(model.DisabledServices[opts.Enable].Profiles) > 0 {
-			model, err = model.WithProfiles(append(profiles, model.DisabledServices[opts.Enable].Profiles...))
+		if err != nil || opts.Enable == "" {
+			return err
 		}
+		model, err = model.WithProfiles(slices.Concat(profiles, model.DisabledServices[opts.Enable].Profiles, model.DisabledJobs[opts.Enable].Profiles))
 		return err
 	})
 	if err != nil {
