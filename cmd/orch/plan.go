@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +12,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
 	"github.com/orch-dev/orch/cmd/orch/internal/templates"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
@@ -71,20 +71,9 @@ func printPlan(out io.Writer, plan *api.Plan) {
 		fmt.Fprintf(out, "%s %s: %s\n", o.Kind, o.Name, o.Action)
 		printFields(out, o.Fields)
 	}
-	section := func(title string, lines []string) {
-		if len(lines) > 0 {
-			fmt.Fprintf(out, "\n%s:\n  %s\n", title, strings.Join(lines, "\n  "))
-		}
+	for _, s := range overview.Consequences(&plan.Consequences) {
+		fmt.Fprintf(out, "\n%s:\n  %s\n", s.Title, strings.Join(s.Lines, "\n  "))
 	}
-	section("Tasks, in this order", stepLines(&plan.Consequences))
-	section("Without a serving task", linesOf(plan.Outages, func(o api.Outage) string {
-		if o.Lasting {
-			return o.Service + ": stays down"
-		}
-		return o.Service + ": until its new task is ready"
-	}))
-	section("Volumes", linesOf(plan.Volumes, volumeLine))
-	section("Cannot start", linesOf(plan.Waiting, func(w api.WaitingTask) string { return w.Task + ": " + w.Reason }))
 }
 
 func linesOf[T any](list []T, line func(T) string) (lines []string) {
@@ -96,45 +85,6 @@ func linesOf[T any](list []T, line func(T) string) (lines []string) {
 
 func printFields(out io.Writer, fields []api.FieldChange) {
 	for _, f := range fields {
-		text := cmp.Or(f.From, "(none)") + " -> " + cmp.Or(f.To, "(none)")
-		switch {
-		case f.From == f.To:
-			text = "changed"
-		case f.From == "" && f.To == api.Hidden:
-			text = "added"
-		case f.From == api.Hidden && f.To == "":
-			text = "removed"
-		}
-		fmt.Fprintf(out, "  %s\n", humanize.Indented(f.Field+": "+text, "    "))
+		fmt.Fprintf(out, "  %s\n", humanize.Indented(f.Field+": "+overview.FieldChange(f), "    "))
 	}
-}
-
-// stepLines has a line for each group of steps that happen side by side.
-func stepLines(c *api.Consequences) (lines []string) {
-	for i, s := range c.Steps {
-		step := fmt.Sprintf("%s %s on %s", s.Verb, s.Task, s.Node)
-		if i > 0 && c.Steps[i-1].Order == s.Order {
-			lines[len(lines)-1] += ", " + step
-		} else {
-			lines = append(lines, fmt.Sprintf("%d. %s", s.Order, step))
-		}
-	}
-	if c.Partial {
-		lines = append(lines, "and more steps, which are too many to foresee")
-	}
-	return lines
-}
-
-func volumeLine(use api.VolumeUse) string {
-	name, note := use.Volume, ""
-	if use.Anonymous {
-		name = "anonymous (" + name + ")"
-		if use.Fate == api.VolumeReused {
-			note = ", unless its image has no volume there any more"
-		}
-	}
-	what := map[api.VolumeTurn]string{
-		api.VolumeReused: "%s opens it with its data", api.VolumeEmpty: "%s starts with an empty one", api.VolumeLeft: "%s stops using it; its data stays there",
-	}
-	return fmt.Sprintf("%s on %s: "+cmp.Or(what[use.Fate], "%s uses it"), name, use.Node, use.Service) + note
 }

@@ -1,7 +1,6 @@
 package ui
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -11,36 +10,72 @@ import (
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
-// act changes a service for an admin. It does not wait for the tasks: the view shows their progress.
-func (s *Server) act(w http.ResponseWriter, r *http.Request, who Visitor) {
-	if who.Role != api.UserAdmin {
-		answer(w, message{}, api.Errorf(api.CodeDenied, "you are a %s, and may only read: ask an admin", who.Role))
-		return
-	}
-	done, err := s.change(r.Context(), r.PathValue("name"), r.PathValue("action"), r.PostFormValue("replicas"))
-	if err == nil {
-		s.Log.Info("changed on the web page", "what", done, "user", who.Name, "from", r.RemoteAddr)
-	}
-	answer(w, message{Done: done}, err)
+// action changes the cluster, and returns a message for the visitor. It does not wait for tasks: the
+// views show their progress.
+type action func(*rpc.Client, *http.Request) (done string, err error)
+
+// act serves an action to admins.
+func (s *Server) act(do action) http.Handler {
+	return s.signedIn(func(w http.ResponseWriter, r *http.Request, who Visitor) {
+		if err := who.mayChange(); err != nil {
+			answer(w, message{}, err)
+			return
+		}
+		done, err := do(s.Client, r)
+		if err == nil {
+			s.Log.Info("changed on the web page", "what", done, "user", who.Name, "from", r.RemoteAddr)
+		}
+		answer(w, message{Done: done}, err)
+	})
 }
 
-// change performs an action, and returns a message for the visitor.
-func (s *Server) change(ctx context.Context, name, action, replicas string) (string, error) {
-	switch action {
-	case "scale":
-		n, err := strconv.Atoi(replicas)
-		if err != nil {
-			return "", api.Errorf(api.CodeInvalid, "replicas %q: give a whole number", replicas)
-		}
-		_, err = rpc.Do(ctx, s.Client, api.CallScale, &api.ScaleRequest{Replicas: map[string]int{name: n}})
-		return fmt.Sprintf("%s: scaled to %s", name, overview.Counted(n, "replica")), err
-	case "restart":
-		_, err := rpc.Do(ctx, s.Client, api.CallRestart, &api.RestartRequest{Names: []string{name}})
-		return name + ": restarting", err
+// mayChange guards actions and their plans. The page on managers calls the local socket, which allows everything.
+func (who Visitor) mayChange() error {
+	if who.Role != api.UserAdmin {
+		return api.Errorf(api.CodeDenied, "you are a %s, and may only read: ask an admin", who.Role)
 	}
-	res, err := rpc.Do(ctx, s.Client, api.CallSteer, &api.SteerRequest{Service: name, Action: api.Steer(action)})
+	return nil
+}
+
+func scaleService(client *rpc.Client, r *http.Request) (string, error) {
+	name, replicas := r.PathValue("name"), r.PostFormValue("replicas")
+	n, err := strconv.Atoi(replicas)
+	if err != nil {
+		return "", api.Errorf(api.CodeInvalid, "replicas %q: give a whole number", replicas)
+	}
+	_, err = rpc.Do(r.Context(), client, api.CallScale, &api.ScaleRequest{Replicas: map[string]int{name: n}})
+	return fmt.Sprintf("%s: scaled to %s", name, overview.Counted(n, "replica")), err
+}
+
+func restartService(client *rpc.Client, r *http.Request) (string, error) {
+	name := r.PathValue("name")
+	_, err := rpc.Do(r.Context(), client, api.CallRestart, &api.RestartRequest{Names: []string{name}})
+	return name + ": restarting", err
+}
+
+func steerUpdate(client *rpc.Client, r *http.Request) (string, error) {
+	res, err := rpc.Do(r.Context(), client, api.CallSteer, &api.SteerRequest{Service: r.PathValue("name"), Action: api.Steer(r.PathValue("action"))})
 	if err != nil {
 		return "", err
 	}
 	return res.Service + ": " + res.Action, nil
+}
+
+// setAvailability returns the action that drains or activates a node.
+func setAvailability(to api.Availability, done string) action {
+	return func(client *rpc.Client, r *http.Request) (string, error) {
+		name := r.PathValue("name")
+		_, err := rpc.Do(r.Context(), client, api.CallUpdateNode, &api.UpdateNodeRequest{Node: name, Availability: to})
+		return name + ": " + done, err
+	}
+}
+
+func rollBackStack(client *rpc.Client, r *http.Request) (string, error) {
+	to, err := releaseNumber(r.PathValue("number"))
+	if err != nil {
+		return "", err
+	}
+	req := &api.RollBackStackRequest{Stack: r.PathValue("name"), To: to, Message: r.PostFormValue("message")}
+	_, err = rpc.Do(r.Context(), client, api.CallRollBackStack, req)
+	return fmt.Sprintf("%s: rolling back to release %d", req.Stack, to), err
 }

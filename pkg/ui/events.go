@@ -34,7 +34,7 @@ func eventsView(v *visit) (string, any, error) {
 		Kinds []string
 		Cut   bool // older events may match too
 	}{
-		newTable(v.address, events, "", maxRows, func(api.ClusterEvent) *api.Usage { return nil }),
+		newList(v.address, events),
 		[]string{"failure", "service", "task", "node", "network", "secret", "config"},
 		len(events) == maxEvents,
 	}, nil

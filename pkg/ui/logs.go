@@ -33,6 +33,7 @@ const (
 // logFilter selects the output of a stack, or of a service or task.
 type logFilter struct {
 	stack, name, search string
+	show                logKind
 	after               time.Time // of the last line that the browser has; zero: none
 }
 
@@ -42,7 +43,7 @@ func logsView(v *visit) (string, any, error) {
 	if of == "" {
 		return "Logs", "", nil
 	}
-	v.log = &logFilter{name: of, search: v.Get("q"), after: v.lastLine}
+	v.log = &logFilter{name: of, search: v.Get("q"), show: logKind(v.Get("show")), after: v.lastLine}
 	subject := of
 	if stack, ok := strings.CutPrefix(of, "stack:"); ok {
 		v.log.stack, subject = stack, "stack "+stack
@@ -60,6 +61,7 @@ type logLine struct {
 	Task   string
 	Colour uint32
 	Parts  []textPart
+	Failed bool // a request with a 5xx response
 }
 
 type textPart struct {
@@ -101,7 +103,7 @@ func (f *logFilter) follow(ctx context.Context, client *rpc.Client, out *stream)
 			}
 			batch, due = nil, nil
 		case err := <-ended:
-			if code := api.CodeOf(err); err != nil && code != api.CodeNotFound && code != api.CodeInvalid {
+			if code := api.CodeOf(err); err != nil && code != api.CodeNotFound && code != api.CodeInvalid && code != api.CodeConflict && code != api.CodeDenied {
 				return err
 			}
 			return cmp.Or(send("lines", batch), send("last line", err))
@@ -112,22 +114,26 @@ func (f *logFilter) follow(ctx context.Context, client *rpc.Client, out *stream)
 // read calls each for the matching lines of the output.
 func (f *logFilter) read(ctx context.Context, client *rpc.Client, each func(logLine)) error {
 	options := api.LogOptions{Follow: true, Tail: tailLines}
-	if f.search != "" || !f.after.IsZero() {
+	if f.search != "" || f.show == showErrors || !f.after.IsZero() {
 		options.Tail = searchLines
 	}
 	if !f.after.IsZero() {
 		options.Since = f.after.Add(time.Nanosecond)
 	}
-	split := &lineSplitter{search: searchFor(f.search), each: each, begun: make(map[lineSource]*api.LogChunk)}
+	split := &lineSplitter{show: f.show, search: searchFor(f.search), each: each, begun: make(map[lineSource]*api.LogChunk)}
 	defer split.flush()
+	if f.stack != "" && f.show.access() {
+		return api.Errorf(api.CodeInvalid, "Requests are logged for each service: choose a service instead of a stack.")
+	}
 	if f.stack != "" {
 		return rpc.Follow(ctx, client, api.CallStackLogs, &api.StackLogsRequest{Stack: f.stack, Options: options}, split.add)
 	}
-	return rpc.Follow(ctx, client, api.CallServiceLogs, &api.ServiceLogsRequest{Service: f.name, Options: options}, split.add)
+	return rpc.Follow(ctx, client, api.CallServiceLogs, &api.ServiceLogsRequest{Service: f.name, Options: options, Access: f.show.access()}, split.add)
 }
 
 // lineSplitter turns chunks of output into lines.
 type lineSplitter struct {
+	show   logKind
 	search func(string) []textPart
 	each   func(logLine)
 	begun  map[lineSource]*api.LogChunk // lines without their end
@@ -143,7 +149,7 @@ func (s *lineSplitter) add(chunk *api.LogChunk) error {
 	for part := range strings.Lines(string(chunk.Data)) {
 		line := s.begun[from]
 		if line == nil {
-			line = &api.LogChunk{Task: chunk.Task, At: chunk.At}
+			line = &api.LogChunk{Task: chunk.Task, Node: chunk.Node, At: chunk.At}
 			s.begun[from] = line
 		}
 		line.Data = append(line.Data, part[:min(len(part), maxLine+1-len(line.Data))]...)
@@ -163,11 +169,18 @@ func (s *lineSplitter) flush() {
 
 func (s *lineSplitter) emit(line *api.LogChunk) {
 	text := strings.TrimRight(string(line.Data), "\r\n")
+	source, failed := line.Task, false
+	if s.show.access() {
+		source = line.Node
+		if text, failed = requestLine(text); s.show == showErrors && !failed {
+			return
+		}
+	}
 	if len(text) > maxLine {
 		text = strings.ToValidUTF8(text[:maxLine], "") + "…"
 	}
 	if parts := s.search(plain.Visible(plain.Colour.ReplaceAllString(text, ""))); parts != nil {
-		s.each(logLine{line.At, line.Task, crc32.ChecksumIEEE([]byte(line.Task)) % logColours, parts})
+		s.each(logLine{line.At, source, crc32.ChecksumIEEE([]byte(source)) % logColours, parts, failed})
 	}
 }
 

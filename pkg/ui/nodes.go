@@ -63,15 +63,29 @@ func nodesView(v *visit) (string, any, error) {
 	return "Nodes", v.nodeTable(nodes, "name", maxRows), nil
 }
 
-// nodeView shows one node.
-func nodeView(v *visit) (string, any, error) {
+// node returns the node that the address names.
+func (v *visit) node() (*api.NodeEntry, error) {
 	n := find(v.Nodes, func(n *api.NodeEntry) bool { return n.Hostname == v.name || string(n.ID) == v.name })
 	if n == nil {
-		return "", nil, api.Errorf(api.CodeNotFound, "no node is called %q", v.name)
+		return nil, api.Errorf(api.CodeNotFound, "no node is called %q", v.name)
 	}
-	cpu, memory := cpuFigure, memoryFigure // on the scale of the machine
-	cpu.least, memory.least = max(cpu.least, float64(n.Info.CPUs)), max(memory.least, float64(n.Info.MemoryBytes))
+	return n, nil
+}
+
+// nodeView shows one node.
+func nodeView(v *visit) (string, any, error) {
+	n, err := v.node()
+	if err != nil {
+		return "", nil, err
+	}
+	cpu, memory := cpuFigure, memoryFigure
+	cpu.limit = func(*api.Point) float64 { return float64(n.Info.CPUs) }
+	memory.limit = func(*api.Point) float64 { return float64(n.Info.MemoryBytes) }
 	tasks, err := v.taskTables(&api.TasksRequest{Node: string(n.ID)})
+	var services []string
+	for _, t := range tasks.Tasks.Rows {
+		services = append(services, t.ServiceName)
+	}
 	return n.Hostname, struct {
 		*nodeRow
 		taskTables
@@ -79,7 +93,7 @@ func nodeView(v *visit) (string, any, error) {
 		Events []api.ClusterEvent
 	}{
 		nodeRow: v.nodeRow(n), taskTables: tasks,
-		Past:   v.charts(api.KindNode, n.Hostname, cpu, memory, diskFigure, tasksFigure, openFigure, newFigure),
+		Past:   v.charts(api.KindNode, n.Hostname, services, []figure{cpu, memory, diskFigure, tasksFigure, openFigure, newFigure}),
 		Events: v.latestEvents(ownEvents, func(e *api.ClusterEvent) bool { return e.Node == n.Hostname || e.ID == string(n.ID) }),
 	}, err
 }

@@ -17,13 +17,13 @@ const (
 	askTime = 20 * time.Second
 	// maxAsking limits the calls in the background, which continue when their visitor has left.
 	maxAsking = 32
-	// forgetAfter is the age from which an answer is not shown any more.
+	// forgetAfter is how long an answer is still shown after its refresh was due.
 	forgetAfter = 30 * time.Second
 )
 
 // recent keeps the answers of calls that ask all nodes or are large. A node that has just died
 // delays such a call for seconds, and no view may wait for that. All visitors share the answers:
-// viewers may see them.
+// a view checks the role before it asks for an answer that viewers may not see.
 type recent struct {
 	mu      sync.Mutex
 	answers map[string]*recentAnswer // by procedure and request
@@ -33,7 +33,8 @@ type recent struct {
 type recentAnswer struct {
 	first  chan struct{} // closed after the first call
 	asking bool
-	at     time.Time // of the last answer
+	at     time.Time     // of the last answer
+	fresh  time.Duration // how long an answer needs no refresh
 	value  any
 	err    error
 }
@@ -45,12 +46,17 @@ var errPending = errors.New("the nodes have not answered yet")
 // than fresh. It waits for a first answer only until the visit's deadline. The result is never nil,
 // and must not be changed.
 func lately[Req, Res any](v *visit, procedure api.UnaryCall[Req, Res], req *Req, fresh time.Duration) (*Res, error) {
+	return latelyIn(v.ctx, v, procedure, req, fresh)
+}
+
+// latelyIn is lately with the values of another context.
+func latelyIn[Req, Res any](ctx context.Context, v *visit, procedure api.UnaryCall[Req, Res], req *Req, fresh time.Duration) (*Res, error) {
 	encoded, err := json.Marshal(req)
 	if err != nil {
 		return new(Res), err
 	}
 	a := v.recent.refresh(procedure.Path+string(encoded), fresh, func() (any, error) {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(v.ctx), askTime)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), askTime)
 		defer cancel()
 		return rpc.Do(ctx, v.client, procedure, req)
 	})
@@ -74,16 +80,16 @@ func lately[Req, Res any](v *visit, procedure api.UnaryCall[Req, Res], req *Req,
 func (r *recent) refresh(key string, fresh time.Duration, ask func() (any, error)) *recentAnswer {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maps.DeleteFunc(r.answers, func(_ string, a *recentAnswer) bool { return !a.asking && time.Since(a.at) > forgetAfter })
+	maps.DeleteFunc(r.answers, func(_ string, a *recentAnswer) bool { return !a.asking && time.Since(a.at) > a.fresh+forgetAfter })
 	if r.answers == nil {
 		r.answers = make(map[string]*recentAnswer)
 	}
 	a := r.answers[key]
 	if a == nil {
-		a = &recentAnswer{first: make(chan struct{})}
+		a = &recentAnswer{first: make(chan struct{}), fresh: fresh}
 		r.answers[key] = a
 	}
-	if a.asking || time.Since(a.at) < fresh || r.asking == maxAsking {
+	if a.asking || time.Since(a.at) < fresh && (a.err == nil || time.Since(a.at) < slowAge) || r.asking == maxAsking {
 		return a
 	}
 	a.asking = true

@@ -12,7 +12,7 @@
 //	shared.go       the page on managers, with `orch cluster update --ui`
 //	limits.go       what strangers and viewers may use of a manager
 //	visit.go        what a view knows of the cluster; feed.go keeps events, recent.go slow answers
-//	actions.go      what admins can change
+//	actions.go      what admins can change; plans.go shows the consequences first
 package ui
 
 import (
@@ -83,23 +83,46 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	return nil
 }
 
+// views has the views by their addresses.
+var views = map[string]view{
+	"/{$}":                               {"overview", overviewView},
+	"/services":                          {"services", servicesView},
+	"/services/{name}":                   {"service", serviceView},
+	"/services/{name}/definition":        {"definition", definitionView},
+	"/tasks/{name}":                      {"task", taskView},
+	"/releases":                          {"releases", releasesView},
+	"/releases/{name}/{number}":          {"release", releaseView},
+	"/releases/{name}/{number}/rollback": {"rollback", rollbackView},
+	"/nodes":                             {"nodes", nodesView},
+	"/nodes/{name}":                      {"node", nodeView},
+	"/nodes/{name}/drain":                {"drain", drainView},
+	"/hosts":                             {"hosts", hostsView},
+	"/volumes":                           {"volumes", volumesView},
+	"/volumes/{name}":                    {"volume", volumeView},
+	"/network":                           {"network", networkView},
+	"/events":                            {"events", eventsView},
+	"/logs":                              {"logs", logsView},
+	"/":                                  {"", unknownView},
+}
+
+// actions has the actions by their addresses.
+var actions = map[string]action{
+	"/services/{name}/scale":             scaleService,
+	"/services/{name}/restart":           restartService,
+	"/services/{name}/{action}":          steerUpdate,
+	"/releases/{name}/{number}/rollback": rollBackStack,
+	"/nodes/{name}/drain":                setAvailability(api.AvailabilityDrain, "draining"),
+	"/nodes/{name}/activate":             setAvailability(api.AvailabilityActive, "active"),
+}
+
 func (s *Server) handler() http.Handler {
 	mux := http.NewServeMux()
-	for path, v := range map[string]view{
-		"/{$}":             {"overview", overviewView},
-		"/services":        {"services", servicesView},
-		"/services/{name}": {"service", serviceView},
-		"/tasks/{name}":    {"task", taskView},
-		"/nodes":           {"nodes", nodesView},
-		"/nodes/{name}":    {"node", nodeView},
-		"/network":         {"network", networkView},
-		"/events":          {"events", eventsView},
-		"/logs":            {"logs", logsView},
-		"/":                {"", unknownView},
-	} {
+	for path, v := range views {
 		mux.Handle("GET /api/view"+path, s.signedIn(func(w http.ResponseWriter, r *http.Request, who Visitor) { s.follow(w, r, who, v) }))
 	}
-	mux.Handle("POST /api/services/{name}/{action}", s.signedIn(s.act))
+	for path, do := range actions {
+		mux.Handle("POST /api"+path, s.act(do))
+	}
 	mux.HandleFunc("POST /api/sign-in", func(w http.ResponseWriter, r *http.Request) {
 		token, err := s.Sessions.SignIn(r.Context(), r.PostFormValue("code"))
 		answer(w, message{Token: token}, err)

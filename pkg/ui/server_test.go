@@ -30,6 +30,8 @@ func TestAccess(t *testing.T) {
 		{"GET", "/api/view/", session.OpenCode, "", http.StatusUnauthorized},
 		{"POST", "/api/services/web/restart", "", "", http.StatusUnauthorized},
 		{"POST", "/api/services/web/restart", session.Code, "", http.StatusForbidden},
+		{"POST", "/api/nodes/n1/drain", session.Code, "", http.StatusForbidden},
+		{"POST", "/api/releases/shop/1/rollback", session.Code, "", http.StatusForbidden},
 		{"GET", "/api/services/web/restart", session.Code, "", http.StatusOK}, // only the shell
 		{"POST", "/api/sign-in", "", "code=", http.StatusForbidden},
 		{"POST", "/api/sign-in", "", "code=" + session.OpenCode, http.StatusOK},
@@ -122,5 +124,27 @@ func TestChart(t *testing.T) {
 	}
 	if diff := cmp.Diff(chart{Title: "Handshake"}, handshakeFigure.draw(points, axis)); diff != "" {
 		t.Errorf("without handshakes (-want +got):\n%s", diff)
+	}
+}
+
+// The limit of a service follows its number of tasks, and fits on the scale.
+func TestChartLimit(t *testing.T) {
+	from := time.Date(2030, 1, 2, 3, 0, 0, 0, time.UTC)
+	points := []api.Point{{At: from, Usage: api.Usage{CPU: 1}, Tasks: 2}, {At: from.Add(time.Minute), Usage: api.Usage{CPU: 1}, Tasks: 4}}
+	cpu := serviceFigures(&api.ServiceSpec{Task: api.TaskSpec{Limits: api.Resources{NanoCPUs: 1e9}}})[0]
+	want := chart{
+		Title: "CPU cores", Mean: "1.00", Peak: "1.00", PeakAt: points[1].At, Line: "M0 75.0 100 75.0 h0", Area: "M0 100 0 75.0 100 75.0 V100Z",
+		Limit: "4.00", LimitLine: "M0 52.0 100 6.0 h0",
+	}
+	if diff := cmp.Diff(want, cpu.draw(points, timeAxis{from, 10 * time.Minute, time.Minute})); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+// The mean share of 5xx is that of all requests: quiet minutes count little.
+func TestChartOfErrors(t *testing.T) {
+	points := []api.Point{{Usage: api.Usage{Requests: 1, Errors: 1}}, {}, {Usage: api.Usage{Requests: 99}}}
+	if c := errorsFigure.draw(points, timeAxis{length: time.Hour}); c.Mean != "1%" || c.Peak != "100%" {
+		t.Errorf("mean %s, peak %s", c.Mean, c.Peak)
 	}
 }

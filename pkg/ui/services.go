@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/overview"
 )
 
@@ -14,8 +15,9 @@ type serviceRow struct {
 	Replicas string
 	Health   health
 	Note     string
-	Load     *api.Usage // nil: unknown
-	Trend    *chart     // nil: none
+	Load     *api.Usage         // nil: unknown
+	Versions []api.VersionUsage // while several run
+	Trend    *chart             // nil: none
 }
 
 func (v *visit) serviceRow(s *api.ServiceEntry) *serviceRow {
@@ -31,7 +33,7 @@ func (v *visit) serviceRow(s *api.ServiceEntry) *serviceRow {
 		row.Health = idle
 	}
 	if u := find(v.Usage.Services, func(u *api.ServiceUsage) bool { return u.ID == s.ID }); u != nil && overview.Measured(&v.Cluster, u) {
-		row.Load = &u.Usage
+		row.Load, row.Versions = &u.Usage, u.Versions
 	}
 	return row
 }
@@ -70,29 +72,43 @@ func servicesView(v *visit) (string, any, error) {
 
 // Lengths of the lists in the view of one object.
 const (
-	ownEvents = 12
-	ownEnded  = 10
+	ownEvents   = 12
+	ownEnded    = 10
+	ownReleases = 5
 )
+
+// service returns the service that the address names.
+func (v *visit) service() (*api.ServiceEntry, error) {
+	s := find(v.Services, func(s *api.ServiceEntry) bool { return s.Spec.Name == v.name || string(s.ID) == v.name })
+	if s == nil {
+		return nil, api.Errorf(api.CodeNotFound, "no service is called %q", v.name)
+	}
+	return s, nil
+}
 
 // serviceView shows one service.
 func serviceView(v *visit) (string, any, error) {
-	s := find(v.Services, func(s *api.ServiceEntry) bool { return s.Spec.Name == v.name || string(s.ID) == v.name })
-	if s == nil {
-		return "", nil, api.Errorf(api.CodeNotFound, "no service is called %q", v.name)
+	s, err := v.service()
+	if err != nil {
+		return "", nil, err
 	}
 	name := s.Spec.Name
 	tasks, err := v.taskTables(&api.TasksRequest{Service: string(s.ID)})
+	volumes, _ := v.volumes(func(e *api.VolumeEntry) bool { return slices.Contains(e.UsedBy, name) }) // older managers know none
+	v.addSizes(volumes)
 	return name, struct {
 		*serviceRow
 		taskTables
 		Routes      []api.RouteEntry
+		Volumes     []volumeRow
+		Releases    []*releaseRow
 		Past        charts
 		Events      []api.ClusterEvent
 		CanRollBack bool
 	}{
 		serviceRow: v.serviceRow(s), taskTables: tasks,
-		Routes: v.routesOf(name),
-		Past:   v.charts(api.KindService, name, cpuFigure, memoryFigure, tasksFigure, openFigure, newFigure, handshakeFigure),
+		Routes: v.routesOf(name), Volumes: volumes, Releases: v.releasesOf(s),
+		Past: v.charts(api.KindService, name, []string{name}, serviceFigures(&s.Spec)),
 		Events: v.latestEvents(ownEvents, func(e *api.ClusterEvent) bool {
 			return e.Service == name || e.Kind == api.KindService && e.Name == name
 		}),
@@ -100,11 +116,25 @@ func serviceView(v *visit) (string, any, error) {
 	}, err
 }
 
-// routesOf returns the host names of a service. Managers of older versions know none.
-func (v *visit) routesOf(service string) []api.RouteEntry {
-	list, err := ask(v, api.CallRoutes, &api.RoutesRequest{})
-	if err != nil {
-		return nil
+// serviceFigures returns the charts of a service. Their limits are those of its running tasks together.
+func serviceFigures(spec *api.ServiceSpec) []figure {
+	cpu, memory, limits := cpuFigure, memoryFigure, spec.Task.Limits
+	cpu.limit = func(p *api.Point) float64 { return p.Tasks * float64(limits.NanoCPUs) / 1e9 }
+	memory.limit = func(p *api.Point) float64 { return p.Tasks * float64(limits.MemoryBytes) }
+	if len(spec.HTTP) == 0 {
+		return []figure{cpu, memory, tasksFigure, openFigure, newFigure, handshakeFigure}
 	}
-	return slices.DeleteFunc(list.Routes, func(r api.RouteEntry) bool { return r.Service != service })
+	return []figure{errorsFigure, medianFigure, p99Figure, requestsFigure, cpu, memory, tasksFigure, openFigure, newFigure, handshakeFigure}
+}
+
+// definitionView lists the settings of a service.
+func definitionView(v *visit) (string, any, error) {
+	s, err := v.service()
+	if err != nil {
+		return "", nil, err
+	}
+	return "Definition of " + s.Spec.Name, struct {
+		Name     string
+		Settings []change.Setting
+	}{s.Spec.Name, change.Definition(&s.Spec)}, nil
 }

@@ -35,6 +35,9 @@ var measures = map[string]func(*api.Usage) float64{
 	"connections": func(u *api.Usage) float64 { return float64(u.Connections) },
 	"new":         func(u *api.Usage) float64 { return u.NewConnections },
 	"requests":    func(u *api.Usage) float64 { return u.Requests },
+	"errors":      func(u *api.Usage) float64 { return u.Errors },
+	"median":      func(u *api.Usage) float64 { return float64(u.Median) },
+	"p99":         func(u *api.Usage) float64 { return float64(u.P99) },
 	"handshake":   func(u *api.Usage) float64 { return float64(u.Handshake) },
 }
 
@@ -55,6 +58,11 @@ func newTable[Row any](a address, rows []Row, order string, limit int, load func
 		t.Rows, t.Hidden = rows[:limit], len(rows)-limit
 	}
 	return t
+}
+
+// newList returns a table whose rows keep their order.
+func newList[Row any](a address, rows []Row) table[Row] {
+	return newTable(a, rows, "", maxRows, func(Row) *api.Usage { return nil })
 }
 
 // column is a heading that sorts its table.

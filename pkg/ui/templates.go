@@ -21,7 +21,8 @@ var viewFiles embed.FS
 var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"bytes": overview.Bytes, "counted": overview.Counted, "failed": overview.Failed, "ports": overview.Ports,
-		"cores": cores, "percent": percent, "rate": rate, "millis": millis,
+		"cores": cores, "percent": percent, "rate": rate, "millis": millis, "share": share,
+		"authority": overview.AuthorityName, "change": overview.FieldChange, "period": api.FormatPeriod,
 		"link": link, "phrases": phrases, "stamp": func(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) },
 	}).ParseFS(viewFiles, "views/*.html"))
 })
@@ -38,7 +39,7 @@ func execute(name string, data any) (string, error) {
 
 // link returns the address of an object's view; "" if its kind has none.
 func link(kind api.Kind, name any) string {
-	if kind != api.KindNode && kind != api.KindService && kind != api.KindTask {
+	if kind != api.KindNode && kind != api.KindService && kind != api.KindTask && kind != api.KindVolume {
 		return ""
 	}
 	return "/" + string(kind) + "s/" + url.PathEscape(fmt.Sprint(name))
@@ -62,6 +63,14 @@ func cores(n float64) string { return fmt.Sprintf("%.2f", n) }
 
 func percent(share float64) string { return fmt.Sprintf("%.0f%%", 100*share) }
 
+// share formats a share that matters even if it is small.
+func share(of float64) string {
+	if of > 0 && of < 0.001 {
+		return "<0.1%"
+	}
+	return rate(100*of) + "%"
+}
+
 func rate(perSecond float64) string {
 	if perSecond < 10 {
 		return strings.TrimSuffix(fmt.Sprintf("%.1f", perSecond), ".0")
@@ -75,8 +84,11 @@ func millis(d time.Duration) string {
 		return "–"
 	}
 	ms := float64(d) / float64(time.Millisecond)
-	if ms < 1 {
+	switch {
+	case ms < 1:
 		return fmt.Sprintf("%.2f ms", ms)
+	case d >= time.Second:
+		return rate(d.Seconds()) + " s"
 	}
 	return rate(ms) + " ms"
 }

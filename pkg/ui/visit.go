@@ -42,6 +42,7 @@ type visit struct {
 	recent   *recent
 	deadline time.Time
 	name     string    // of the object in the address
+	number   string    // of the release in the address
 	lastLine time.Time // of the log that the browser shows already
 
 	incomplete bool       // an answer is missing, and may arrive soon
@@ -53,7 +54,8 @@ func (s *Server) newVisit(ctx context.Context, r *http.Request, who Visitor, eve
 	return &visit{
 		address: address{strings.TrimPrefix(r.URL.EscapedPath(), "/api/view"), r.URL.Query()},
 		Cluster: overview.Cluster{Events: events}, Who: who, Place: s.Name,
-		ctx: ctx, client: s.Client, recent: &s.recent, deadline: time.Now().Add(firstAnswers), name: r.PathValue("name"), lastLine: lastLine,
+		ctx: ctx, client: s.Client, recent: &s.recent, deadline: time.Now().Add(firstAnswers),
+		name: r.PathValue("name"), number: r.PathValue("number"), lastLine: lastLine,
 	}
 }
 
@@ -103,8 +105,8 @@ func (v *visit) problem(kind api.Kind, name string) *overview.Problem {
 	return find(v.Problems, func(p *overview.Problem) bool { return p.Kind == kind && p.Name == name })
 }
 
-// Admin reports whether the visitor may change services.
-func (v *visit) Admin() bool { return v.Who.Role == api.UserAdmin }
+// Admin reports whether the visitor may change the cluster.
+func (v *visit) Admin() bool { return v.Who.mayChange() == nil }
 
 func unknownView(v *visit) (string, any, error) {
 	return "", nil, api.Errorf(api.CodeNotFound, "no page has the address %s", v.path)

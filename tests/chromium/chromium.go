@@ -205,7 +205,7 @@ func (b *Tab) Look(width int64, dark bool) {
 }
 
 // Examine checks the present view, wide in light and narrow in dark colours: axe must find nothing,
-// and nothing may be cut off. If ORCH_SCREENSHOTS names a directory, it checks all four
+// nothing may be cut off, and no word may be split between lines. If ORCH_SCREENSHOTS names a directory, it checks all four
 // combinations and saves their pictures there.
 func (b *Tab) Examine(name string) {
 	b.t.Helper()
@@ -237,14 +237,23 @@ func (b *Tab) Examine(name string) {
 	}
 }
 
-// faults lists what axe finds and what is too wide. The view stands still meanwhile: axe would blame
-// elements that are removed while it runs.
+// faults lists what axe finds, what is too wide, and broken words. The view stands still meanwhile: axe would
+// blame elements that are removed while it runs.
 const faults = `(async () => {
 	const live = document.getElementById('live');
 	const paused = live.checkVisibility({visibilityProperty: true}) && live.ariaPressed === 'true';
 	if (paused) live.click();
 	const {violations} = await axe.run({resultTypes: ['violations']});
 	const cut = [document.documentElement, ...document.querySelectorAll('.card')].filter(e => e.scrollWidth > e.clientWidth + 1);
+	const broken = [], range = new Range();
+	for (const walker = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT); walker.nextNode();) {
+		const text = walker.currentNode;
+		for (const word of text.parentElement.closest('#log, script') ? [] : text.data.matchAll(/\w+/g)) {
+			range.setStart(text, word.index);
+			range.setEnd(text, word.index + word[0].length);
+			if (word[0].length < 32 && new Set([...range.getClientRects()].map(line => line.top)).size > 1) broken.push('broken word: ' + word[0]);
+		}
+	}
 	if (paused) live.click();
-	return [...violations.map(v => v.id + ': ' + v.help + ': ' + v.nodes[0].html), ...cut.map(e => 'too wide: ' + e.nodeName + ' ' + e.id)];
+	return [...violations.map(v => v.id + ': ' + v.help + ': ' + v.nodes[0].html), ...cut.map(e => 'too wide: ' + e.nodeName + ' ' + e.id), ...broken];
 })()`

@@ -3,6 +3,7 @@ package chromium
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -23,7 +24,7 @@ func TestLargeCluster(t *testing.T) {
 	}{
 		{"first paint", testFirstPaint}, {"changes", testChanges}, {"long lists", testLongLists},
 		{"keyboard", testKeyboard}, {"a new event", testNewEvent}, {"midnight", testMidnight}, {"texts stay text", testTexts},
-		{"odd states", testOddStates}, {"many problems", testManyProblems},
+		{"odd states", testOddStates}, {"long names", testLongNames}, {"many problems", testManyProblems},
 	} {
 		t.Run(step.name, func(t *testing.T) { step.run(t, s, tab.For(t)) })
 	}
@@ -170,6 +171,23 @@ func testOddStates(t *testing.T, s *simulated, tab *Tab) {
 	} {
 		tab.Open(s.address + path)
 		tab.Await("h1", heading)
+	}
+}
+
+// Long names wrap at their separators.
+func testLongNames(t *testing.T, s *simulated, tab *Tab) {
+	const name = "monitoring_prometheus-alertmanager"
+	s.commit(t, func(*api.Snapshot) []api.Change {
+		spec := api.TaskSpec{Image: "registry.example.com/observability/alertmanager@sha256:" + strings.Repeat("0123456789abcdef", 4)}
+		return []api.Change{
+			{Service: &api.Service{ID: "long", Spec: api.ServiceSpec{Name: name, Mode: api.ModeReplicated, Replicas: 1, Task: spec}}},
+			{Task: &api.Task{ID: "of-long", ServiceID: "long", ServiceName: name, Spec: spec, Slot: 1, NodeID: nodeID(2), Desired: api.DesiredRun, Status: api.TaskStatus{State: api.TaskRunning}}},
+		}
+	})
+	for view, path := range map[string]string{"services": "/services?q=monitoring", "service": "/services/" + name} {
+		tab.Open(s.address + path)
+		tab.Await("tbody th", name)
+		tab.Examine("long-names-" + view)
 	}
 }
 

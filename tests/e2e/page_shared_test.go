@@ -52,6 +52,8 @@ func testPageShared(t *testing.T, v pageUser) {
 	if status := chromium.Eval[int](v.Tab, scale); status != http.StatusForbidden {
 		t.Errorf("a viewer who scales gets the status %d", status)
 	}
+	v.Open(address + "/nodes/n3/drain")
+	v.Await("#refused", "you are a viewer")
 	v.run(t, "n1", "user", "rm", "vera")
 	v.Await("h1", "Sign in")
 	v.Open(viewer)

@@ -49,7 +49,7 @@ func TestPage(t *testing.T) {
 		run  func(*testing.T, pageUser)
 	}{
 		{"network", testPageNetwork}, {"logs", testPageLogs}, {"actions", testPageActions}, {"update", testPageUpdate},
-		{"on managers", testPageShared}, {"lost nodes", testPageLostNodes},
+		{"a stack", testPageStack}, {"on managers", testPageShared}, {"lost nodes", testPageLostNodes},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.run(t, pageUser{c, v.For(t), v.home, v.address}) }) {
 			return

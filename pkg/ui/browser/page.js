@@ -96,7 +96,7 @@ function show(message, arrive) {
   if (message.header) patch(summary, parse(message.header));
   if (message.view) {
     document.title = message.title;
-    patch(view, parse(message.view));
+    patch(view, allowBreaks(parse(message.view)));
   }
   if (message.lines) appendLines(parse(message.lines));
   arrive?.();
@@ -123,18 +123,34 @@ function parse(html) {
   return template.content;
 }
 
+// allowBreaks lets long names wrap after their separators, such as _ and /. Short names stay whole. Only
+// 32 characters without a separator, as in a digest, may break anywhere else.
+function allowBreaks(parent) {
+  const long = /\S{21,}/g;
+  const texts = [];
+  for (const walker = document.createTreeWalker(parent, NodeFilter.SHOW_TEXT); walker.nextNode();) texts.push(walker.currentNode);
+  for (const text of texts.filter(text => text.data.match(long) && !text.parentElement?.closest('option'))) {
+    const parts = text.data.replace(long, name => name.replace(/[_./:@=,]+|[^_./:@=,-]{32}/gu, '$&\0')).split('\0');
+    const span = document.createElement('span');
+    span.append(...parts.flatMap(part => [document.createElement('wbr'), part]).slice(1));
+    text.replaceWith(span);
+  }
+  return parent;
+}
+
 // writeTimes fills in the text of times, in the browser's zone.
 function writeTimes(parent) {
   const today = new Date().toDateString();
   for (const time of parent.querySelectorAll('time')) {
     const at = new Date(time.dateTime);
-    time.textContent = (at.toDateString() === today ? clock : calendar).format(at);
+    time.textContent = (time.matches('.day') ? day : at.toDateString() === today ? clock : calendar).format(at);
     time.title = exact.format(at);
   }
 }
 
 const clock = new Intl.DateTimeFormat(undefined, {timeStyle: 'medium', hourCycle: 'h23'});
 const calendar = new Intl.DateTimeFormat(undefined, {month: 'short', day: 'numeric', hour: '2-digit', minute: '2-digit', hourCycle: 'h23'});
+const day = new Intl.DateTimeFormat(undefined, {dateStyle: 'medium'});
 const exact = new Intl.DateTimeFormat(undefined, {dateStyle: 'medium', timeStyle: 'long'});
 
 // patch makes the children of an element equal to those of another. It keeps the nodes that stay, and
@@ -250,8 +266,11 @@ document.addEventListener('submit', async event => {
     resume(); // scripts stand still during a question, and the watchdog would take that for silence
     if (!confirmed) return;
   }
-  tell(await post(form.action, fields, 'check whether the change was made'));
+  const {then} = form.dataset;
+  const result = await post(form.action, fields, 'check whether the change was made');
+  tell(result);
   form.reset();
+  if (then && result.done) go(then);
 });
 
 document.addEventListener('visibilitychange', () => document.hidden || resume());

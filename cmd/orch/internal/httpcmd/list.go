@@ -2,7 +2,6 @@ package httpcmd
 
 import (
 	"cmp"
-	"net/url"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -12,6 +11,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/fit"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
 )
 
 func newListCommand(c *cli.Daemon) *cobra.Command {
@@ -55,7 +55,7 @@ func routeCertificate(r *api.RouteEntry) any {
 	if about == nil {
 		return "none: http://"
 	}
-	from := authorityName(about.Issuer)
+	from := overview.AuthorityName(about.Issuer)
 	if about.Secret != "" {
 		from = "secret " + about.Secret
 	}
@@ -70,19 +70,3 @@ func routeCertificate(r *api.RouteEntry) any {
 
 // authorities maps the short names that --http-authority accepts to ACME directories.
 var authorities = map[string]string{"letsencrypt": "", "staging": api.LetsEncryptStaging, "cluster": api.IssuerCluster}
-
-// authorityName names the authority of a directory URL for users.
-func authorityName(directory string) string {
-	switch directory {
-	case "", api.LetsEncrypt:
-		return "Let's Encrypt"
-	case api.LetsEncryptStaging:
-		return "Let's Encrypt (staging)"
-	case api.IssuerCluster:
-		return "this cluster"
-	}
-	if u, err := url.Parse(directory); err == nil && u.Host != "" {
-		return u.Host
-	}
-	return directory
-}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cliflag"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
 )
 
 // SettingFlags are the flags of `orch cluster update` about host names and their certificates.
@@ -118,7 +119,7 @@ func parseDNSAccounts(texts []string) ([]api.DNSAccount, error) {
 
 // httpRows describes the settings as rows of a table.
 func httpRows(s *api.HTTPSettings) [][]string {
-	from := "from " + authorityName(s.Directory)
+	from := "from " + overview.AuthorityName(s.Directory)
 	if s.Email != "" {
 		from += ", with the contact " + s.Email
 	}

@@ -1,0 +1,63 @@
+package ui
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/rpc"
+)
+
+// planAge is the maximum age of a cached plan before a refresh.
+const planAge = 3 * time.Second
+
+// proposal is the plan of an action. The view offers the action only together with its plan.
+type proposal struct {
+	*api.Plan // nil: there is none yet, or Refusal says why not
+	Sections  []overview.Section
+	Refusal   string
+}
+
+// propose asks the leader for a plan.
+func propose[Req any](v *visit, procedure api.UnaryCall[Req, api.Plan], req *Req) proposal {
+	if err := v.Who.mayChange(); err != nil {
+		return proposal{Refusal: err.Error()}
+	}
+	plan, err := latelyIn(rpc.WithRead(v.ctx, api.ReadLeased), v, procedure, req, planAge)
+	switch {
+	case errors.Is(err, errPending):
+		return proposal{}
+	case err != nil:
+		return proposal{Refusal: err.Error()}
+	}
+	return proposal{Plan: plan, Sections: overview.Consequences(&plan.Consequences)}
+}
+
+// drainView shows what a drain of a node would do.
+func drainView(v *visit) (string, any, error) {
+	n, err := v.node()
+	if err != nil {
+		return "", nil, err
+	}
+	p := propose(v, api.CallPlan, &api.PlanRequest{UpdateNodes: []api.UpdateNodeRequest{{Node: string(n.ID), Availability: api.AvailabilityDrain}}})
+	return "Drain " + n.Hostname, struct {
+		Node       string
+		Proposal   proposal
+		LeavesData bool
+	}{n.Hostname, p, p.Plan != nil && slices.ContainsFunc(p.Waiting, func(w api.WaitingTask) bool { return w.Volume != "" })}, nil
+}
+
+// rollbackView shows what the return of a stack to a release would do.
+func rollbackView(v *visit) (string, any, error) {
+	r, _, err := v.release()
+	if err != nil {
+		return "", nil, err
+	}
+	return fmt.Sprintf("Roll %s back to release %d", r.Stack, r.Number), struct {
+		*releaseRow
+		Proposal proposal
+	}{r, propose(v, api.CallPlanRollBack, &api.RollBackStackRequest{Stack: r.Stack, To: r.Number})}, nil
+}
