@@ -12,7 +12,9 @@ type Setting struct{ Field, Value string }
 // Definition lists the settings of a service, sorted by name. It hides the values that plans hide, with one
 // exception: the spec does not have the content of secrets, so a copy of one in a command is not recognized.
 func Definition(spec *api.ServiceSpec) (settings []Setting) {
-	for _, f := range difference(nil, specFields(spec), hiding(passwords(spec))) {
+	values := make(secretValues)
+	values.add(nil, spec)
+	for _, f := range difference(nil, specFields(spec), values.replacer()) {
 		if !strings.HasSuffix(f.Field, "].content") { // only tells versions of a file apart
 			settings = append(settings, Setting{f.Field, f.To})
 		}

@@ -1,7 +1,9 @@
 package ui
 
 import (
+	"cmp"
 	"fmt"
+	"net"
 	"net/http"
 	"strconv"
 
@@ -21,12 +23,19 @@ func (s *Server) act(do action) http.Handler {
 			answer(w, message{}, err)
 			return
 		}
-		done, err := do(s.Client, r)
+		done, err := do(s.Client, r.WithContext(api.WithAuthor(r.Context(), who.author(r))))
 		if err == nil {
 			s.Log.Info("changed on the web page", "what", done, "user", who.Name, "from", r.RemoteAddr)
 		}
 		answer(w, message{Done: done}, err)
 	})
+}
+
+// author names the visitor in events and releases. A session has no user if its link was made on a manager's
+// socket. Only the page on managers is believed: for `orch ui`, the manager knows the caller.
+func (who Visitor) author(r *http.Request) api.Author {
+	host, _, _ := net.SplitHostPort(r.RemoteAddr)
+	return api.Author{User: cmp.Or(who.Name, "web UI"), From: host}
 }
 
 // mayChange guards actions and their plans. The page on managers calls the local socket, which allows everything.

@@ -27,7 +27,7 @@ const maxEvents = 1000
 func eventsView(v *visit) (string, any, error) {
 	kind := v.Get("kind")
 	events := v.latestEvents(maxEvents, func(e *api.ClusterEvent) bool {
-		return (kind == "" || kind == string(e.Kind) || kind == "failure" && overview.Failed(*e)) && contains(v.Get("q"), e.Name, e.Node, e.What, e.Why)
+		return (kind == "" || kind == string(e.Kind) || kind == "failure" && overview.Failed(*e)) && contains(v.Get("q"), e.Name, e.Node, e.What, e.Why, e.By.String())
 	})
 	return "Events", struct {
 		table[api.ClusterEvent]

@@ -62,6 +62,7 @@ func testPageShared(t *testing.T, v pageUser) {
 	v.Open(link(v.run(t, "n3", "ui", "--link")))
 	v.Type("[name=replicas]", "2\r")
 	v.Await(".top .good", "2/2")
+	v.Await("#events", "shop_api scaled by web UI@")
 	v.Press("#sign-out")
 	v.Await("h1", "Sign in")
 

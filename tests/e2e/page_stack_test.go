@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -16,8 +18,8 @@ import (
 
 // testPageStack follows a stack with host names and a volume from its deploy to its removal.
 func testPageStack(t *testing.T, v pageUser) {
-	v.run(t, "n1", "deploy", "-c", composeFile("page_blog"), "blog")
-	for _, step := range []func(*testing.T, pageUser){testPageDefinition, testPageHosts, testPageRequests, testPageVolumes, testPageDrain} {
+	v.run(t, "n1", "deploy", "-c", composeFile("page_blog"), "-m", "the <first> one", "blog")
+	for _, step := range []func(*testing.T, pageUser){testPageDefinition, testPageHosts, testPageRequests, testPageCanary, testPageReleases, testPageVolumes, testPageDrain} {
 		step(t, v)
 	}
 	v.run(t, "n1", "stack", "rm", "blog")
@@ -89,6 +91,36 @@ func testPageRequests(t *testing.T, v pageUser) {
 	v.Examine("service-with-hosts")
 }
 
+func testPageCanary(t *testing.T, v pageUser) {
+	v.orch(t, "--context", "ada", "service", "update", "--detach", "--image", probeImage("v2"), "blog_web")
+	v.Await("#canary", "The canary gets 50% until promoted")
+	v.Await("#deploys", "blog_web updated by ada@")
+	v.Examine("service-with-canary")
+	v.Press("#promote button")
+	v.Await("#history tbody tr:first-child", "succeeded")
+}
+
+func testPageReleases(t *testing.T, v pageUser) {
+	v.Open(v.address + "/releases?stack=blog")
+	v.Await("#release-blog-1", "the <first> one")
+	v.Await("#release-blog-2", "ada")
+	v.Examine("releases")
+	v.Press("#release-blog-2 a")
+	v.Await("#diff", "image "+probeImage("v1")+" -> "+probeImage("v2"))
+	v.Examine("release")
+	v.Open(v.address + "/releases/blog/1")
+	v.Press("#rollback")
+	v.Await("#plan", "image "+probeImage("v2")+" -> "+probeImage("v1"))
+	v.Examine("rollback")
+	v.Type("#confirm [name=message]", "too slow\r")
+	for _, text := range []string{"rollback to 1", "too slow", "ada", "succeeded"} {
+		v.Await("#release-blog-3", text)
+	}
+	if image := v.service(t, "blog_web").Spec.Task.Image; image != probeImage("v1") {
+		t.Errorf("after the rollback the command line says %s", image)
+	}
+}
+
 func testPageVolumes(t *testing.T, v pageUser) {
 	v.Press("nav [href='/volumes']")
 	v.Await("#volumes td.number", "B")
@@ -98,7 +130,11 @@ func testPageVolumes(t *testing.T, v pageUser) {
 	v.Examine("volumes")
 	v.Press("#volumes tbody a")
 	v.Await("#backups", "None so far")
-	v.run(t, "n1", "volume", "store", "create", "-q", "offsite", t.TempDir())
+	store := filepath.Join(v.home, "store") // outlives this step, as the cluster does
+	if err := os.Mkdir(store, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	v.run(t, "n1", "volume", "store", "create", "-q", "offsite", store)
 	v.run(t, "n1", "volume", "backup", "blog_data")
 	v.Await("#backups tbody", "n3 offsite files")
 	v.Await("#copies time", "")

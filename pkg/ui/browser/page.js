@@ -130,7 +130,7 @@ function allowBreaks(parent) {
   const texts = [];
   for (const walker = document.createTreeWalker(parent, NodeFilter.SHOW_TEXT); walker.nextNode();) texts.push(walker.currentNode);
   for (const text of texts.filter(text => text.data.match(long) && !text.parentElement?.closest('option'))) {
-    const parts = text.data.replace(long, name => name.replace(/[_./:@=,]+|[^_./:@=,-]{32}/gu, '$&\0')).split('\0');
+    const parts = text.data.replace(long, name => name.replace(/(?<=[\p{L}\d])[_./:@=,]+|[^_./:@=,-]{32}/gu, '$&\0')).split('\0');
     const span = document.createElement('span');
     span.append(...parts.flatMap(part => [document.createElement('wbr'), part]).slice(1));
     text.replaceWith(span);

@@ -8,7 +8,9 @@ services:
       labels: {login: "admin/open-sesame"}
       resources: {limits: {memory: 64m, cpus: "0.5"}}
       update_config: {order: start-first, monitor: 0s}
+      rollback_config: {monitor: 0s}
     x-orch:
+      canary: 50%
       http:
         - {host: blog.internal, port: 8080}
         - {host: plain.internal, port: 8080, plain: true}
