@@ -1,0 +1,168 @@
+package releases
+
+import (
+	"fmt"
+	"net/netip"
+	"testing"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/find"
+)
+
+func TestRollback(t *testing.T) {
+	c := newCluster(t)
+	release := func(n int, more ...api.ServiceSpec) {
+		web := service("web", "web:latest")
+		web.Task.Pin.ID = fmt.Sprint("sha256:", n)
+		d := deploy(append([]api.ServiceSpec{web, service("migrate", fmt.Sprint("job:", n))}, more...)...)
+		d = withFile(withFile(d, api.ClassSecret, "key", fmt.Sprint("key ", n)), api.ClassConfig, "conf", fmt.Sprint("conf ", n))
+		c.do(withFile(d, api.ClassSecret, "steady", "the same"))
+	}
+	release(1, service("old", "old:1"))
+	release(2)
+	release(3)
+	release(4, service("new", "new:1"))
+	equal(t, "versions in lists", 3, len(c.snap().FilesByName(api.ClassSecret)))
+	plan := c.rollBack(1)
+	equal(t, "objects", []api.PlannedObject{
+		{Kind: "stack", Name: "shop", Action: api.ActionGoesBack, Fields: []api.FieldChange{{Field: "release", From: "4", To: "1"}}},
+		{Kind: "secret", Name: "key", Action: api.ActionGoesBack},
+		{Kind: "config", Name: "conf", Action: api.ActionGoesBack},
+		{Kind: "job", Name: "shop_migrate", Action: api.ActionRuns},
+	}, plan.Objects)
+	equal(t, "warnings", []string{"service shop_new is removed, because release 1 does not have it; its named volumes stay"}, plan.Warnings)
+	equal(t, "files", []string{"key 1", "conf 1", "the same"}, c.contents("shop_web"))
+	var services []string
+	for _, svc := range find.Services(c.snap(), "shop") {
+		services = append(services, svc.Spec.Task.Image+svc.Spec.Task.Pin.ID)
+	}
+	equal(t, "services", []string{"job:1", "old:1", "web:latestsha256:1"}, services)
+	equal(t, "state of the update", api.RollbackComplete, c.snap().ServiceByName("shop_web").Update.State)
+	equal(t, "last release", "5 job:1 old:1 web:latest to 1: succeeded", c.history()[4])
+}
+
+func TestDefaultTarget(t *testing.T) {
+	c := newCluster(t)
+	for _, image := range []string{"web:1", "web:2", "bad", "web:4"} {
+		c.do(deploy(service("web", image)))
+	}
+	c.rollBack(0)
+	c.rollBack(0)
+	equal(t, "rollbacks", []string{"5 web:2 to 2: succeeded", "6 web:1 to 1: succeeded"}, c.history()[4:])
+	_, err := planRollback(c.snap(), &api.RollBackStackRequest{Stack: "shop"})
+	equal(t, "error", "stack shop has no successful release before release 1: choose one with --to (see `orch stack history shop`)", fmt.Sprint(err))
+}
+
+func TestRemovedSecret(t *testing.T) {
+	c := newCluster(t)
+	c.do(withFile(deploy(service("web", "web:1")), api.ClassSecret, "key", "hunter22"))
+	c.do(withFile(deploy(service("web", "web:2")), api.ClassSecret, "key", "swordfish"))
+	c.do(deploy(service("web", "web:3")))
+	equal(t, "the older version is kept", false, c.stores("hunter22"))
+	c.do(deploy(service("web", "web:4"))) // the service's previous spec has had the last version
+	equal(t, "the last version is kept", false, c.stores("swordfish"))
+	_, err := planRollback(c.snap(), &api.RollBackStackRequest{Stack: "shop", To: 1})
+	equal(t, "error", "release 1 needs the secret key, which was removed: create it again with `orch secret create key FILE`", fmt.Sprint(err))
+
+	c.commit(api.Change{File: change.NewFile(api.FileSpec{Class: api.ClassSecret, Name: "key", Data: []byte("anew")}, "", c.newID, c.now)})
+	equal(t, "warnings", []string{"secret key keeps today's content: the history does not have its content of release 1"}, c.rollBack(1).Warnings)
+	equal(t, "files", []string{"anew"}, c.contents("shop_web"))
+}
+
+func TestRollbackKeepsScaleAndCredentials(t *testing.T) {
+	c := newCluster(t)
+	for _, password := range []string{"expired", "valid"} {
+		web := service("web", "registry.example/web:"+password[:1])
+		web.Task.RegistryAuth = &api.RegistryAuth{Password: password}
+		c.do(deploy(web))
+	}
+	c.do(change.Scale{ScaleRequest: &api.ScaleRequest{Replicas: map[string]int{"shop_web": 3}}})
+	c.rollBack(1)
+	want := service("web", "registry.example/web:e")
+	want.Replicas, want.Task.RegistryAuth = 3, &api.RegistryAuth{Password: "valid"}
+	equal(t, "spec", want, c.snap().ServiceByName("shop_web").Spec)
+}
+
+// A rollback must not undo a password that arrives while the nodes are asked.
+func TestRollbackMeetsDeploy(t *testing.T) {
+	c := newCluster(t)
+	c.do(deploy(service("web", "web:1")))
+	c.do(deploy(service("web", "web:2")))
+	back := must(planRollback(c.snap(), &api.RollBackStackRequest{Stack: "shop"}))
+	c.start(deploy(service("web", "web:3")))
+	_, err := c.plan(back.Deploy)
+	equal(t, "error", "stack shop was changed at the same time: nothing was done; try again", fmt.Sprint(err))
+}
+
+func TestRoutesKeepProtection(t *testing.T) {
+	type release = []api.ServiceSpec
+	type routes = map[string][]api.HTTPRoute
+	office := []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}
+	open, closed := api.HTTPRoute{Host: "a.example", Port: 80}, api.HTTPRoute{Host: "a.example", Port: 80, Allow: office}
+	admin := api.HTTPRoute{Host: "a.example", Path: "/admin", Port: 80, Allow: office}
+	locked, inner := api.HTTPRoute{Host: "a.example", Port: 80, Auth: "users"}, api.HTTPRoute{Host: "a.example", Path: "/api", Port: 80}
+	on := func(port uint16, r api.HTTPRoute) api.HTTPRoute { r.Port = port; return r }
+	web := func(routes ...api.HTTPRoute) api.ServiceSpec { return service("web", "web:1", routes...) }
+	app := func(routes ...api.HTTPRoute) api.ServiceSpec { return service("app", "app:1", routes...) }
+	for name, tc := range map[string]struct {
+		releases []release
+		want     routes
+		warning  string
+	}{
+		"protected since":             {releases: []release{{web(open)}, {web(on(81, closed))}}, want: routes{"shop_web": {closed}}},
+		"protected path added":        {releases: []release{{web(open)}, {web(open, admin)}}, want: routes{"shop_web": {open, admin}}},
+		"path of an added service":    {releases: []release{{web(open)}, {web(open), app(on(81, admin))}}, want: routes{"shop_web": {admin, open}}},
+		"renamed and protected":       {releases: []release{{web(open)}, {app(closed)}}, want: routes{"shop_web": {closed}}},
+		"route lost":                  {releases: []release{{web(open)}, {web()}}, want: routes{"shop_web": {open}}},
+		"protected, then removed":     {releases: []release{{web(open)}, {web(closed)}, {app()}}, want: routes{"shop_web": {closed}}},
+		"path added, then removed":    {releases: []release{{web(open)}, {web(open, admin)}, {app()}}, want: routes{"shop_web": {open, admin}}},
+		"open route of added service": {releases: []release{{web(open)}, {web(open), app(inner)}}, want: routes{"shop_web": {open}}},
+		"password removed": {releases: []release{{web(open)}, {web(locked)}, {app()}},
+			warning: "the route a.example does not return: the secret users was removed"},
+		"below a protected route": {releases: []release{{web(open), app(inner)}, {web(closed), app()}}, want: routes{"shop_web": {closed}},
+			warning: "the route a.example/api does not return: it would bypass the protection of a.example"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t)
+			for _, services := range tc.releases {
+				d := deploy(services...)
+				if len(services[0].RouteSecrets()) > 0 {
+					d.Files = []api.FileSpec{{Class: api.ClassSecret, Name: "users", Data: []byte("a:b")}}
+				}
+				c.do(d)
+			}
+			back := must(planRollback(c.snap(), &api.RollBackStackRequest{Stack: "shop", To: 1}))
+			c.do(back.Deploy)
+			got, warnings := routes{}, []string(nil)
+			for _, svc := range c.snap().Services {
+				if len(svc.Spec.HTTP) > 0 {
+					got[svc.Spec.Name] = svc.Spec.HTTP
+				}
+			}
+			if tc.warning != "" {
+				warnings = []string{tc.warning + "; to get it back, deploy a compose file that has it"}
+			}
+			equal(t, "routes", tc.want, got)
+			equal(t, "warnings", warnings, back.warnings)
+		})
+	}
+}
+
+// Routes use the newest version of a secret, so an old version must not become the newest.
+func TestPasswordsStay(t *testing.T) {
+	c := newCluster(t)
+	for _, users := range []string{"alice, mallory", "alice, bob", "alice"} {
+		c.do(withFile(deploy(service("web", "web:1", api.HTTPRoute{Host: "a.example", Auth: "users"})), api.ClassSecret, "users", users))
+	}
+	equal(t, "warnings", []string{"secret users keeps today's content, because a route uses it"}, c.rollBack(1).Warnings)
+	equal(t, "passwords", "alice", string(c.snap().FileByName(api.ClassSecret, "users").Data))
+}
+
+func TestGoneImage(t *testing.T) {
+	r := &api.Release{Number: 2, Images: []api.ReleaseImage{
+		{Service: "shop_db", Image: "db:1", Pin: api.ImagePin{ID: "here"}}, {Service: "shop_web", Image: "web:1", Pin: api.ImagePin{ID: "gone"}},
+	}}
+	equal(t, "error", "release 2 needs the image web:1 of shop_web as it was then, which is on no ready node and from no registry: build it again, and deploy it",
+		fmt.Sprint(imageIDs{"here": false, "gone": true}.check(r)))
+}
