@@ -159,6 +159,7 @@ func serviceEvents(before, svc *api.Service, emit func(what, why string)) {
 		return
 	}
 	was, is := before.Spec.Replicas, svc.Spec.Replicas
+	rollsBack := svc.Update.IsRollback() && (before.Update == nil || before.Update.State != svc.Update.State)
 	switch {
 	case svc.SpecVersion == before.SpecVersion && was != is:
 		emit("scaled", fmt.Sprintf("from %d to %d replicas", was, is))
@@ -167,7 +168,7 @@ func serviceEvents(before, svc *api.Service, emit func(what, why string)) {
 		emit("triggered", fmt.Sprintf("run %d: %s", run.Number, run.Trigger))
 	case before.HookRun != nil && svc.HookRun != nil && !slices.Equal(before.HookRun.Env, svc.HookRun.Env):
 		emit("triggered", "a holder or the entrances have changed")
-	case !reflect.DeepEqual(before.Spec, svc.Spec) && !svc.Update.IsRollback():
+	case !reflect.DeepEqual(before.Spec, svc.Spec) && !rollsBack:
 		emit("updated", "")
 	}
 	if before.InCanary() && svc.Update.Running() && !svc.Update.IsRollback() && !svc.Update.Canary && svc.SpecVersion == before.SpecVersion {

@@ -104,8 +104,21 @@ func (s stored) judge(snap *api.Snapshot, svc *api.Service, tasks []*api.Task, n
 		return verdict{outcome: api.ReleaseRunning}
 	case svc.UpdatedAt.Before(s.CreatedAt) && (u == nil || u.Since.Before(s.CreatedAt)):
 		return verdict{outcome: api.ReleaseSucceeded}
+	case svc.Spec.Job != nil:
+		return judgeJob(snap, svc)
 	}
 	return judgeTasks(snap, svc, tasks, s.CreatedAt.Add(svc.Spec.Deadline()), now)
+}
+
+// judgeJob returns the outcome for a job with triggers. A release waits for it only if a service does.
+func judgeJob(snap *api.Snapshot, job *api.Service) verdict {
+	switch owed, failed := snap.Owed(job); {
+	case failed != nil:
+		return verdict{outcome: api.ReleaseFailed, why: fmt.Sprintf("run %d: %s", failed.Number, firstLine(failed.Message))}
+	case owed:
+		return verdict{outcome: api.ReleaseRunning}
+	}
+	return verdict{outcome: api.ReleaseSucceeded}
 }
 
 // judgeTasks returns the outcome for a service that is not being updated. Its tasks must be ready when due.

@@ -181,10 +181,17 @@ func contentOf(snap *api.Snapshot, stack string) *content {
 	return c
 }
 
+// images returns the image of each service, followed by the images of its init containers.
 func (c *content) images(changed func(*api.ServiceSpec) bool) (list []api.ReleaseImage) {
 	for i := range c.Services {
 		spec := &c.Services[i]
-		list = append(list, api.ReleaseImage{Service: spec.Name, Image: spec.Task.Image, Pin: spec.Task.Pin, Changed: changed(spec)})
+		own := api.ReleaseImage{Service: spec.Name, Image: spec.Task.Image, Pin: spec.Task.Pin, Changed: changed(spec)}
+		list = append(list, own)
+		for _, step := range spec.Task.Lifecycle().PreStart {
+			if step.Image != "" {
+				list = append(list, api.ReleaseImage{Service: spec.Name, Image: step.Image, Pin: step.Pin, Changed: own.Changed})
+			}
+		}
 	}
 	return list
 }

@@ -99,6 +99,11 @@ func TestOutcomes(t *testing.T) {
 			c.do(deploy(service("new", "slow"), service("web", "web:1")))
 			c.run(time.Hour)
 		}, []string{"2 slow: failed: shop_new: 0 of 1 tasks are ready after 10m0s"}},
+		"a job with triggers does not run": {func(c *cluster) {
+			nightly := service("nightly", "job:1")
+			nightly.Job = &api.JobSpec{}
+			c.do(deploy(nightly, service("web", "web:1")))
+		}, []string{"2 job:1: succeeded"}},
 		"a job completes": {func(c *cluster) { c.do(deploy(service("migrate", "job:1"), service("web", "web:1"))) }, []string{"2 job:1: succeeded"}},
 	} {
 		t.Run(name, func(t *testing.T) {

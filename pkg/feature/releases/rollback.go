@@ -2,6 +2,7 @@ package releases
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -44,8 +45,7 @@ func planRollback(snap *api.Snapshot, req *api.RollBackStackRequest) (*rollback,
 		return nil, err
 	}
 	b.addServices(c.Services, routes)
-	b.addNetworks(c.Networks)
-	return b, b.addFiles(c.Files)
+	return b, cmp.Or(b.addNetworks(c.Networks), b.addFiles(c.Files))
 }
 
 // target returns the place of the release that a request means. By default that is the last successful release
@@ -95,13 +95,17 @@ func (b *rollback) addServices(specs []api.ServiceSpec, routes map[string][]api.
 }
 
 // addNetworks adds the release's networks. A network that exists keeps today's settings, such as its encryption.
-func (b *rollback) addNetworks(networks []api.NetworkSpec) {
+func (b *rollback) addNetworks(networks []api.NetworkSpec) error {
 	for _, n := range networks {
-		if today := b.snap.NetworkByName(n.Name); today != nil {
+		switch today := b.snap.NetworkByName(n.Name); {
+		case today != nil:
 			n.Internal, n.Encrypted = today.Internal, today.Encrypted
+		case n.External:
+			return api.Errorf(api.CodeNotFound, "release %[1]d needs the network %[2]s, which was removed: create it again with `orch network create %[2]s`", b.RollbackTo, n.Name)
 		}
 		b.Networks = append(b.Networks, n)
 	}
+	return nil
 }
 
 // addFiles adds the release's secrets and configs. Today's content stands in for a file that does not belong to the

@@ -70,6 +70,18 @@ func TestRemovedSecret(t *testing.T) {
 	equal(t, "files", []string{"anew"}, c.contents("shop_web"))
 }
 
+func TestRemovedNetwork(t *testing.T) {
+	c := newCluster(t)
+	c.do(change.CreateNetwork{Spec: api.NetworkSpec{Name: "shared"}})
+	d := deploy(service("web", "web:1"))
+	d.Networks, d.Services[0].Networks = []api.NetworkSpec{{Name: "shared", External: true}}, []string{"shared"}
+	c.do(d)
+	c.do(deploy(service("web", "web:2")))
+	c.commit(api.Change{Network: c.snap().NetworkByName("shared"), Delete: true})
+	_, err := planRollback(c.snap(), &api.RollBackStackRequest{Stack: "shop"})
+	equal(t, "error", "release 1 needs the network shared, which was removed: create it again with `orch network create shared`", fmt.Sprint(err))
+}
+
 func TestRollbackKeepsScaleAndCredentials(t *testing.T) {
 	c := newCluster(t)
 	for _, password := range []string{"expired", "valid"} {
