@@ -193,7 +193,7 @@ func (c *Config) sandbox(t *api.Task, image string) client.ContainerCreateOption
 		},
 		HostConfig: &container.HostConfig{
 			RestartPolicy:  container.RestartPolicy{Name: container.RestartPolicyDisabled},
-			LogConfig:      container.LogConfig{Type: "none"},
+			LogConfig:      container.LogConfig{Type: jsonFile}, // stays empty: see limitLog
 			IpcMode:        container.IPCModeNone,
 			ReadonlyRootfs: true,
 			CapDrop:        []string{"ALL"},

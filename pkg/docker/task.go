@@ -33,6 +33,9 @@ func (e *Engine) StartTask(ctx context.Context, t *api.Task) error {
 	if err != nil {
 		return err
 	}
+	if err := e.limitLog(ctx, t, &opts.HostConfig.LogConfig); err != nil {
+		return dockerd.ForUsers(err)
+	}
 	more, err := e.imageMounts(ctx, t, image, opts.HostConfig.Mounts)
 	if err != nil {
 		return err
