@@ -62,7 +62,7 @@ func newRootCommand() *cobra.Command {
 	}
 	add("services", "Stacks and services",
 		newDeployCommand(c), newStackCommand(c), newServiceCommand(c), newRestartCommand(c), jobcmd.NewCommand(c), httpcmd.NewCommand(c), addresscmd.NewCommand(c), newNetworkCommand(c), volumecmd.NewCommand(c),
-		newFileCommand(c, api.ClassSecret), newFileCommand(c, api.ClassConfig), newRebalanceCommand(c))
+		newImageCommand(c), newFileCommand(c, api.ClassSecret), newFileCommand(c, api.ClassConfig), newRebalanceCommand(c))
 	add("tasks", "Running tasks",
 		newExecCommand(c), newRunCommand(c), newCopyCommand(c), newPortForwardCommand(c))
 	add("cluster", "Cluster and nodes",

@@ -31,6 +31,7 @@ func newDaemonCommand() *cobra.Command {
 	f.Uint32Var(&cfg.MaxFlows, "max-flows", cfg.MaxFlows, "maximum number of tracked connections, and of NAT sessions; existing ones survive a change")
 	f.DurationVar(&cfg.UDPIdle, "udp-idle", cfg.UDPIdle, "idle time after which a UDP flow has ended")
 	f.StringVar(&cfg.DockerHost, "docker-host", cfg.DockerHost, "socket of the Docker Engine, unix://PATH (default: DOCKER_HOST, or Docker's default)")
+	f.DurationVar(&cfg.ImageMaxAge, "image-max-age", cfg.ImageMaxAge, "remove orch's images after this time without use, or sooner if the disk fills; 0: never")
 	f.StringVar(&cfg.MetricsAddr, "metrics-addr", cfg.MetricsAddr, "address that serves /metrics; empty: no metrics")
 	f.StringVar(&cfg.ResolvConf, "resolv-conf", cfg.ResolvConf, "file with the name servers for names outside the cluster")
 	f.Uint16Var(&cfg.APIPort, "api-port", cfg.APIPort, "TCP port of the API and of Raft")

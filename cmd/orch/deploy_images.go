@@ -130,11 +130,21 @@ func build(cmd *cobra.Command, c *cli.Daemon, store *images.Store, b *api.ImageB
 	if terminal.Is(progress) {
 		progress = terminal.Unfiltered(progress) // moves the cursor
 	}
+	before, err := store.Existing(cmd.Context())
+	if err != nil {
+		return "", fmt.Errorf("build image %s: %w", b.Name, err)
+	}
 	began := time.Now()
 	if id, err = builds.New(store).Build(cmd.Context(), b, progress); err != nil {
 		return "", err
 	}
 	fmt.Fprintf(out, "%s: built in %.1f s\n", b.Name, time.Since(began).Seconds())
+	built, err := store.DescribeBuild(cmd.Context(), id, append([]string{b.Name}, b.Tags...), before)
+	if err != nil {
+		return "", err
+	}
+	// Version 0.2 lacks this procedure. Without the call, the image is merely never removed.
+	_, _ = cli.Call(cmd, c, api.CallImageBuilt, built)
 	holders, err := cli.Call(cmd, c, api.CallImageHolders, &api.ImageRequest{ID: id})
 	if err != nil || len(holders.Nodes) > 0 {
 		return id, err

@@ -56,6 +56,17 @@ var (
 	CallImageCommit   = unary[ImageCommit, ImageRequest]("/orch.agent/ImageCommit", AccessAdmin, ByNode, Writes)
 )
 
+// Removal of old images. Users call the leader, which calls the nodes.
+var (
+	CallImageBuilt  = unary[BuiltImage, Empty]("/orch.cluster/ImageBuilt", AccessAdmin, ByLeader, Writes)
+	CallPruneImages = unary[PruneImagesRequest, PrunedImages]("/orch.cluster/PruneImages", AccessAdmin, ByLeader, Writes)
+
+	CallClaimImage  = unary[BuiltImage, Empty]("/orch.agent/ClaimImage", AccessManager, ByNode, Writes)
+	CallNodeImages  = unary[NodeImagesRequest, NodeImages]("/orch.agent/NodeImages", AccessManager, ByNode, Writes)
+	CallRemoveImage = unary[ImageRequest, Empty]("/orch.agent/RemoveImage", AccessManager, ByNode, Writes) // by the engine's ID
+	CallCopyImage   = unary[CopyImageRequest, Empty]("/orch.agent/CopyImage", AccessManager, ByNode, Writes)
+)
+
 // Work on a node's volumes. Managers order it, and another node reads a volume with a manager's grant.
 var (
 	CallVolumeSizes    = unary[VolumeNames, VolumeSizes]("/orch.agent/VolumeSizes", AccessManager, ByNode, Reads)

@@ -16,6 +16,7 @@ import (
 	"github.com/orch-dev/orch/pkg/feature/addresshooks"
 	"github.com/orch-dev/orch/pkg/feature/backups"
 	"github.com/orch-dev/orch/pkg/feature/frontdoor"
+	"github.com/orch-dev/orch/pkg/feature/imagegc"
 	"github.com/orch-dev/orch/pkg/feature/jobs"
 	"github.com/orch-dev/orch/pkg/feature/notify"
 	"github.com/orch-dev/orch/pkg/feature/releases"
@@ -53,7 +54,7 @@ func routed(name string, routes ...string) api.ServiceSpec {
 
 // features returns the features of a manager. Their parts for nodes do not run.
 func features() feature.List {
-	return feature.List{addresses.New(addresses.NewKeeper(addresses.Config{})), addresshooks.New(addresshooks.Config{}), volumes.New(volumes.Config{}), backups.New(backups.Config{}), frontdoor.New(frontdoor.Config{}), jobs.New(), notify.New(notify.Config{}), webui.New(webui.Config{}), releases.New()}
+	return feature.List{addresses.New(addresses.NewKeeper(addresses.Config{})), addresshooks.New(addresshooks.Config{}), volumes.New(volumes.Config{}), backups.New(backups.Config{}), frontdoor.New(frontdoor.Config{}), imagegc.New(imagegc.Config{Releases: releases.List}), jobs.New(), notify.New(notify.Config{}), webui.New(webui.Config{}), releases.New()}
 }
 
 // callLocally calls a procedure as the user of the manager's socket.

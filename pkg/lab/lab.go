@@ -98,6 +98,8 @@ type Options struct {
 	MTU int `json:"mtu"`
 	// Lease is how long a node may be silent before its tasks are replaced; 0: the daemon's default.
 	Lease time.Duration `json:"lease,omitempty"`
+	// ImageMaxAge is the daemons' --image-max-age; 0: their default.
+	ImageMaxAge time.Duration `json:"imageMaxAge,omitempty"`
 	// Engines has the sockets (unix://PATH) of other Docker Engines than the machine's, by node name.
 	Engines map[string]string `json:"engines,omitempty"`
 	// Binary is the nodes' orch program, by default this one.

@@ -173,6 +173,9 @@ func (l *Lab) daemonArgs(n *Node) []string {
 	if l.options.Lease > 0 {
 		args = append(args, "--lease", l.options.Lease.String())
 	}
+	if l.options.ImageMaxAge > 0 {
+		args = append(args, "--image-max-age", l.options.ImageMaxAge.String())
+	}
 	if socket := l.options.Engines[n.Name]; socket != "" {
 		args = append(args, "--docker-host", socket)
 	}

@@ -43,6 +43,9 @@ type Config struct {
 	APIPort         uint16 // TCP, for the API and Raft
 	GossipPort      uint16 // TCP and UDP
 
+	// ImageMaxAge is how long orch's images stay after their last use; 0: for ever.
+	ImageMaxAge time.Duration
+
 	// Settings of a cluster that `orch init` creates on this node.
 	Lease, CertificateLife time.Duration
 
@@ -58,7 +61,7 @@ func DefaultConfig() Config {
 		Hostname: hostname, Datapath: string(dataplane.ModeAuto), Entrances: []string{allEntrances}, ChecksumOffload: true,
 		MaxFlows: dataplane.DefaultMaxFlows, UDPIdle: dataplane.DefaultUDPIdle,
 		MetricsAddr: fmt.Sprintf(":%d", api.MetricsPort), ResolvConf: "/etc/resolv.conf",
-		APIPort: api.DefaultAPIPort, GossipPort: api.GossipPort,
+		APIPort: api.DefaultAPIPort, GossipPort: api.GossipPort, ImageMaxAge: api.DefaultImageMaxAge,
 		Lease: api.DefaultLease, CertificateLife: pki.DefaultLife,
 	}
 }
@@ -80,6 +83,9 @@ func (c *Config) prepare() error {
 	}
 	if c.UDPIdle < 10*time.Second || c.UDPIdle > 24*time.Hour {
 		return fmt.Errorf("--udp-idle %v: use 10s to 24h", c.UDPIdle)
+	}
+	if c.ImageMaxAge < 0 {
+		return fmt.Errorf("--image-max-age %v: use a time such as 72h, or 0 to keep all images", c.ImageMaxAge)
 	}
 	if err := (&api.Cluster{LeaseTimeout: c.Lease, CertificateLife: c.CertificateLife}).ValidateSettings(); err != nil {
 		return err

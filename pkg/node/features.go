@@ -5,12 +5,14 @@ import (
 	"net/http"
 	"path/filepath"
 
+	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/feature/addressapi"
 	"github.com/orch-dev/orch/pkg/feature/addresses"
 	"github.com/orch-dev/orch/pkg/feature/addresshooks"
 	"github.com/orch-dev/orch/pkg/feature/backups"
 	"github.com/orch-dev/orch/pkg/feature/frontdoor"
+	"github.com/orch-dev/orch/pkg/feature/imagegc"
 	"github.com/orch-dev/orch/pkg/feature/jobs"
 	"github.com/orch-dev/orch/pkg/feature/notify"
 	"github.com/orch-dev/orch/pkg/feature/releases"
@@ -34,6 +36,12 @@ func (m *member) listFeatures() feature.List {
 		addressapi.New(addressapi.Config{View: m.agent.Serving, Addresses: addresses.List, Log: m.log.With("part", "addresses")}),
 		notify.New(notify.Config{
 			Hostname: m.Hostname, Socket: filepath.Join(m.RunDir, SocketName), QuorumFile: filepath.Join(m.historyDir(), "quorum-notified.json"),
+		}),
+		imagegc.New(imagegc.Config{
+			MaxAge: m.ImageMaxAge, ImagesOf: m.managers.Images,
+			Store:    func() imagegc.Store { return m.engine.Images },
+			Disk:     func() api.DiskUsage { return m.disks()["engine"] },
+			Releases: releases.List,
 		}),
 		webui.New(webui.Config{Hostname: m.Hostname, Socket: filepath.Join(m.RunDir, SocketName)}),
 		releases.New(), // last: it records the result of the other checks

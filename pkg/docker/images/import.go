@@ -320,7 +320,10 @@ func (i *Store) CommitImage(ctx context.Context, m *api.ImageManifest, name stri
 		return "", err
 	}
 	if here {
-		return id, i.tag(ctx, id, tags)
+		if err := i.tag(ctx, id, tags); err != nil {
+			return "", err
+		}
+		return id, i.claimCopy(ctx, id, false, tags)
 	}
 	archive, feed := io.Pipe()
 	go func() { feed.CloseWithError(i.pack(feed, m.Config, diffIDs, tags)) }()
@@ -337,7 +340,7 @@ func (i *Store) CommitImage(ctx context.Context, m *api.ImageManifest, name stri
 	for _, diffID := range diffIDs {
 		_ = os.Remove(i.layer(diffID))
 	}
-	return id, nil
+	return id, i.claimCopy(ctx, id, true, tags)
 }
 
 // freeTag returns name, as a list, if it is a tag that no image of this node has. Tags of

@@ -57,9 +57,12 @@ func TestImagePresent(t *testing.T) {
 
 // served is a registry with an image of one file. Tag 1 is the image. Tag 2 is an index of several
 // platforms, and the registry has the image for one platform only.
-func served(t *testing.T) http.HandlerFunc {
+func served(t *testing.T) http.HandlerFunc { return servedFile(t, "hello") }
+
+// servedFile is served with another content of the file.
+func servedFile(t *testing.T, content string) http.HandlerFunc {
 	t.Helper()
-	layer, err := imagetar.Pack([]imagetar.File{{Name: "hello", Mode: 0o644, Data: []byte("hello")}})
+	layer, err := imagetar.Pack([]imagetar.File{{Name: "hello", Mode: 0o644, Data: []byte(content)}})
 	if err != nil {
 		t.Fatal(err)
 	}

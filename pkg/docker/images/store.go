@@ -20,6 +20,7 @@ type Store struct {
 	pulls    pulls
 	incoming keyed.Mutex // held while a layer is received, by its digest
 	naming   sync.Mutex  // held while the names of all images are recorded
+	claiming sync.Mutex  // held while a claim is changed
 }
 
 // Open returns the images of the engine at host, without connecting to it. Empty host: DOCKER_HOST, or the

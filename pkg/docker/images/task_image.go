@@ -28,7 +28,14 @@ func (i *Store) Ensure(ctx context.Context, spec *api.TaskSpec) error {
 			return err
 		}
 	}
-	return i.pull(ctx, ref, spec.RegistryAuth)
+	before, err := i.Existing(ctx)
+	if err == nil {
+		err = i.pull(ctx, ref, spec.RegistryAuth)
+	}
+	if err != nil {
+		return err
+	}
+	return i.claimPull(ctx, ref, before)
 }
 
 // Local returns the name or ID of a task's image in the engine. A name counts only if

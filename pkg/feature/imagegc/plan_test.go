@@ -1,0 +1,100 @@
+package imagegc
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+const day = 24 * time.Hour
+
+// node returns a worker with its own engine, a half-full disk of 100 bytes, and a maximum age of a week.
+func node(name string, images ...api.NodeImage) *engine {
+	return &engine{
+		&api.Node{Hostname: name, Role: api.RoleWorker, Availability: api.AvailabilityActive, Info: api.NodeInfo{Arch: "x86_64"}},
+		&api.NodeImages{Engine: name, Images: images, Disk: api.DiskUsage{Size: 100, Free: 50}, MaxAge: 7 * day},
+	}
+}
+
+func (e *engine) with(change func(*engine)) *engine {
+	change(e)
+	return e
+}
+
+func full(e *engine)    { e.Disk.Free = 5 }
+func off(e *engine)     { e.MaxAge = 0 }
+func drain(e *engine)   { e.node.Availability = api.AvailabilityDrain }
+func shared(e *engine)  { e.Engine = "shared" }
+func manager(e *engine) { e.node.Role = api.RoleManager }
+func roomy(e *engine)   { e.Disk.Free = 90 }
+func arm(e *engine)     { e.node.Info.Arch = "aarch64" }
+
+func unused(id string, d time.Duration) api.NodeImage {
+	return api.NodeImage{ID: id, Keys: []string{id}, Removable: true, Size: 10, Unused: d}
+}
+
+func inUse(id string) api.NodeImage { return api.NodeImage{ID: id, Keys: []string{id}} }
+
+var recent = []api.ReleaseImage{{Pin: api.ImagePin{ID: "r", Platform: api.Platform{Arch: "amd64"}}}, {Pin: api.ImagePin{ID: "pulled", Digest: "d"}}}
+
+func TestRemovals(t *testing.T) {
+	old := unused("r", 30*day)
+	for name, tt := range map[string]struct {
+		engines []*engine
+		all     bool
+		want    []string
+	}{
+		"by age":       {engines: []*engine{node("a", unused("new", day), unused("old", 7*day), inUse("used"))}, want: []string{"a old"}},
+		"on request":   {engines: []*engine{node("a", unused("new", 0), old, inUse("used")).with(off)}, all: true, want: []string{"a new"}},
+		"switched off": {engines: []*engine{node("a", unused("old", 30*day)).with(off).with(full)}},
+		"a full disk, until it has room": {
+			engines: []*engine{node("a", unused("1h", time.Hour), unused("3h", 3*time.Hour), unused("2h", 2*time.Hour)).with(full)},
+			want:    []string{"a 3h", "a 2h"},
+		},
+		"a full disk keeps new images and releases": {engines: []*engine{node("a", unused("new", time.Minute), old).with(full)}},
+		"the third copy":            {engines: []*engine{node("a", old), node("b", old), node("c", old)}, want: []string{"c r"}},
+		"a copy in use counts":      {engines: []*engine{node("a", old), node("b", old), node("c", inUse("r"))}, want: []string{"b r"}},
+		"the copy on the full disk": {engines: []*engine{node("a", old).with(full), node("b", old), node("c", old)}, want: []string{"a r"}},
+		"the drained node's copy":   {engines: []*engine{node("a", old).with(drain), node("b", old), node("c", old)}, want: []string{"a r"}},
+		"a shared engine is one copy": {
+			engines: []*engine{node("a", old, unused("x", 8*day)).with(shared), node("b", old, unused("x", 8*day)).with(shared), node("c", old)},
+			want:    []string{"a x"},
+		},
+	} {
+		var got []string
+		for _, p := range planRemovals(tt.engines, recent, tt.all) {
+			got = append(got, p.node.Hostname+" "+p.image.ID)
+		}
+		if diff := cmp.Diff(tt.want, got); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", name, diff)
+		}
+	}
+}
+
+func TestCopies(t *testing.T) {
+	r := inUse("r")
+	for name, tt := range map[string]struct {
+		engines []*engine
+		want    []string
+	}{
+		"to the most room":    {[]*engine{node("a", r), node("b"), node("c").with(roomy)}, []string{"r: a to c"}},
+		"to a manager":        {[]*engine{node("a", r), node("b").with(roomy), node("c").with(manager)}, []string{"r: a to c"}},
+		"off a drained node":  {[]*engine{node("a", r).with(drain), node("b", r), node("c")}, []string{"r: b to c"}},
+		"off a shared engine": {[]*engine{node("a", r).with(shared), node("b", r).with(shared), node("c")}, []string{"r: a to c"}},
+		"two have it":         {[]*engine{node("a", r), node("b", r), node("c")}, nil},
+		"a registry has it":   {[]*engine{node("a", inUse("pulled")), node("b")}, nil},
+		"no node suits":       {[]*engine{node("a", r), node("b").with(full), node("c").with(drain), node("d").with(arm)}, nil},
+	} {
+		var got []string
+		for _, c := range planCopies(tt.engines, recent) {
+			got = append(got, fmt.Sprintf("%s: %s to %s", c.image.Pin.ID, c.from.Hostname, c.to.Hostname))
+		}
+		if diff := cmp.Diff(tt.want, got); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", name, diff)
+		}
+	}
+}
