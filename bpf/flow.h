@@ -162,6 +162,22 @@ static __always_inline bool flow_update(const struct packet *p, struct flow *f, 
 	return another && !is_over(f->flags);
 }
 
+/* Counts a backend's reset, if it refuses the connection or is the first sign of its end.
+ * Later resets are the usual answers to packets that follow the end. A flow without a SYN
+ * may be of another backend's connection, or of none.
+ */
+static __always_inline void count_failure(const struct flow *f)
+{
+	__u32 ending = SEEN_FIN_CLIENT | SEEN_FIN_BACKEND | SEEN_RST_CLIENT | SEEN_RST_BACKEND;
+	__u64 *failed;
+
+	if ((f->flags & (SEEN_SYN | ending)) != SEEN_SYN)
+		return;
+	failed = bpf_map_lookup_elem(&failures, &f->backend);
+	if (failed)
+		__sync_fetch_and_add(failed, 1);
+}
+
 /* Updates a flow with a backend's reply on its way to the client. Replies of other backends
  * are ignored: an earlier backend of the same ports may close its own connection late, which
  * must not close this one. Replies keep a flow of UDP alive as the client's packets do.
@@ -193,8 +209,10 @@ static __noinline int flow_reply(const struct packet *p, __be32 backend)
 		if (p->proto == IPPROTO_UDP)
 			add_flags(&f->flags, SEEN_ANSWERED);
 	}
-	if (p->tcp & TCP_RST)
+	if (p->tcp & TCP_RST) {
+		count_failure(f);
 		add_flags(&f->flags, SEEN_RST_BACKEND);
+	}
 	if (p->tcp & TCP_FIN)
 		add_flags(&f->flags, SEEN_FIN_BACKEND);
 	if (!brief && is_over(f->flags))

@@ -199,6 +199,14 @@ struct {
 	__type(value, struct handshake_sum);
 } handshake_sums SEC(".maps");
 
+/* Connections that a backend has refused or reset: see count_failure. */
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, 65536);
+	__type(key, __u32); /* backend id */
+	__type(value, __u64);
+} failures SEC(".maps");
+
 /* Node -> sum of the counters of its deleted backends. User space keeps the sum, so that
  * the total for a node never decreases.
  */

@@ -121,6 +121,7 @@
  *   flows6, brief_flows6 and so on                              the same for IPv6
  *   frontend_stats, backend_stats, handshakes, verdicts         per-CPU counters
  *   handshake_sums array     backend id -> number and duration  at A
+ *   failures       array     backend id -> refused and reset    at A
  *   departed       hash      node -> counters of deleted backends  by user space
  *   examples       per-CPU   last packet of each drop reason    on all nodes
  *   packet_room    per-CPU   scratch memory: struct scratch     on all nodes

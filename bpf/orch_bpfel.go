@@ -350,6 +350,7 @@ const (
 	OrchMapEndpoints      = "endpoints"
 	OrchMapEntrances      = "entrances"
 	OrchMapExamples       = "examples"
+	OrchMapFailures       = "failures"
 	OrchMapFlows          = "flows"
 	OrchMapFlows6         = "flows6"
 	OrchMapFragments      = "fragments"
@@ -444,6 +445,7 @@ type OrchMapSpecs struct {
 	Endpoints      *ebpf.MapSpec `ebpf:"endpoints"`
 	Entrances      *ebpf.MapSpec `ebpf:"entrances"`
 	Examples       *ebpf.MapSpec `ebpf:"examples"`
+	Failures       *ebpf.MapSpec `ebpf:"failures"`
 	Flows          *ebpf.MapSpec `ebpf:"flows"`
 	Flows6         *ebpf.MapSpec `ebpf:"flows6"`
 	Fragments      *ebpf.MapSpec `ebpf:"fragments"`
@@ -506,6 +508,7 @@ type OrchMaps struct {
 	Endpoints      *ebpf.Map `ebpf:"endpoints"`
 	Entrances      *ebpf.Map `ebpf:"entrances"`
 	Examples       *ebpf.Map `ebpf:"examples"`
+	Failures       *ebpf.Map `ebpf:"failures"`
 	Flows          *ebpf.Map `ebpf:"flows"`
 	Flows6         *ebpf.Map `ebpf:"flows6"`
 	Fragments      *ebpf.Map `ebpf:"fragments"`
@@ -538,6 +541,7 @@ func (m *OrchMaps) Close() error {
 		m.Endpoints,
 		m.Entrances,
 		m.Examples,
+		m.Failures,
 		m.Flows,
 		m.Flows6,
 		m.Fragments,

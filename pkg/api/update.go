@@ -70,6 +70,8 @@ type UpdateStatus struct {
 	Undoes Index `json:"undoes,omitempty"`
 	// Restarts: the update only restarts the tasks. Service.Previous is still the spec before the last real one.
 	Restarts bool `json:"restarts,omitempty"`
+	// Verdict is set by the leader if the new tasks have served clients clearly worse since Since.
+	Verdict *Verdict `json:"verdict,omitempty"`
 }
 
 // Running reports whether tasks are being replaced.
@@ -215,7 +217,7 @@ func (s *Service) WithUpdate(state UpdateState, message string, now time.Time) *
 	update.State, update.Message, update.EndedAt = state, message, time.Time{}
 	switch {
 	case update.Running():
-		update.Since = now
+		update.Since, update.Verdict = now, nil
 	case !update.Paused():
 		update.EndedAt = now
 	}

@@ -87,6 +87,10 @@ type ServiceUsage struct {
 	Ended int `json:"ended,omitempty"`
 	// Versions splits the load while tasks of several versions run, oldest first.
 	Versions []VersionUsage `json:"versions,omitempty"`
+	// Version is the Task.SpecVersion of all tasks, if Versions is empty.
+	Version Index `json:"version,omitempty"`
+	// Responses are the counts behind Errors, Median and P99. They stay on the manager, for its history.
+	Responses Responses `json:"-"`
 }
 
 // VersionUsage is the load of a service's tasks with one Task.SpecVersion.
@@ -95,7 +99,8 @@ type VersionUsage struct {
 	Current bool   `json:"current,omitempty"` // the service's SpecVersion
 	Image   string `json:"image"`
 	Usage
-	Tasks int `json:"tasks"` // running
+	Tasks     int       `json:"tasks"` // running
+	Responses Responses `json:"-"`     // see ServiceUsage
 }
 
 // TaskUsage is the load of a running task.
@@ -114,6 +119,9 @@ type HistoryRequest struct {
 	Kind  Kind          `json:"kind"`            // KindNode or KindService
 	Names []string      `json:"names,omitempty"` // hostnames, or full names of services; none: all
 	Span  time.Duration `json:"span"`            // back from now; at most MaxHistory
+	// Versions asks for a series for each version of a service, instead of one for the service. A version has
+	// points while it gets requests by host name, or runs beside another version.
+	Versions bool `json:"versions,omitempty"`
 }
 
 // MaxHistory is how long managers keep the load of nodes and services.
@@ -122,14 +130,15 @@ const MaxHistory = 7 * 24 * time.Hour
 // History is the past load in equal steps.
 type History struct {
 	Step   time.Duration `json:"step"`
-	Series []Series      `json:"series"` // sorted by name
+	Series []Series      `json:"series"` // sorted by name and version
 }
 
 // Series is the past load of a node or a service, oldest first. Steps without a sample have no
 // point.
 type Series struct {
-	Name   string  `json:"name"`
-	Points []Point `json:"points"`
+	Name    string  `json:"name"`
+	Version Index   `json:"version,omitempty"` // see HistoryRequest.Versions
+	Points  []Point `json:"points"`
 }
 
 // Point is the mean load during a step.
@@ -158,6 +167,9 @@ type Load struct {
 	Traffic map[netip.Addr]Traffic `json:"traffic,omitempty"`
 	// Requests has the requests per second to this node's front doors, by the full name of their service.
 	Requests map[string]float64 `json:"requests,omitempty"`
+	// Responses were sent to these requests during ResponseSpan, which is about 10 seconds whatever Span is.
+	Responses    []TaskResponses `json:"responses,omitempty"`
+	ResponseSpan time.Duration   `json:"responseSpan,omitempty"`
 }
 
 // Consumed is the CPU time during a span, and the bytes of memory at its end.

@@ -172,6 +172,9 @@ func (d *Dataplane) remove(have, want *state) error {
 		if err := d.maps["handshake_sums"].Put(id, bpf.OrchHandshakeSum{}); err != nil {
 			return fmt.Errorf("clear handshake_sums: %w", err)
 		}
+		if err := d.maps["failures"].Put(id, uint64(0)); err != nil {
+			return fmt.Errorf("clear failures: %w", err)
+		}
 	}
 	members := gone(have.members, want.members)
 	if err := errors.Join(

@@ -151,6 +151,7 @@ func TestDataplane(t *testing.T) {
 				{"frontends", testFrontends},
 				{"drops add up", testDropsAddUp},
 				{"handshakes and pairs", testHandshakesAndPairs},
+				{"failed connections", testFailedConnections},
 				{"segments", testSegmentsAreCounted},
 				{"balance", testBalance},
 				{"affinity", testAffinity},

@@ -57,3 +57,28 @@ func (d *Dataplane) Traffic() (map[netip.Addr]api.Traffic, error) {
 	_, err = finish(passes)
 	return traffic, err
 }
+
+// Connections returns the numbers of new and of failed connections that have entered at this node, by the
+// address of their backend, since the backend was added. Backends without connections are left out. It reads
+// no flows, so it is cheap.
+func (d *Dataplane) Connections() (map[netip.Addr]api.Connections, error) {
+	return inspect(d, func(v *view) (map[netip.Addr]api.Connections, error) {
+		all := make(map[netip.Addr]api.Connections)
+		for id, b := range v.backends {
+			sum, err := sumStats(v.maps["backend_stats"], id)
+			if err != nil {
+				return nil, err
+			}
+			if sum.Flows == 0 {
+				continue
+			}
+			var failed uint64
+			if err := v.maps["failures"].Lookup(id, &failed); err != nil {
+				return nil, fmt.Errorf("read failures: %w", err)
+			}
+			c := all[addrOf(b.Addr)]
+			all[addrOf(b.Addr)] = api.Connections{New: c.New + sum.Flows, Failed: c.Failed + failed}
+		}
+		return all, nil
+	})
+}

@@ -36,6 +36,7 @@ type Door struct {
 	connections  atomic.Int64 // open now, from clients
 	stopping     atomic.Bool
 	stats        stats
+	responses    responses
 	failures     failures
 	access       *accessLog // nil: none
 

@@ -15,6 +15,8 @@ import (
 const (
 	reconnectDelay = 100 * time.Millisecond
 	statsInterval  = 5 * time.Second
+	// responsesInterval is short, because an update monitors a new task for only seconds.
+	responsesInterval = 500 * time.Millisecond
 )
 
 // Node connects a front door to the daemon of its node.
@@ -153,16 +155,24 @@ func (s *speaker) say(m wire.FromDoor) error {
 
 // report sends the front door's counters from time to time, and at once after a new failure.
 func (s *speaker) report(ctx context.Context, door *Door) {
-	for tick := time.NewTicker(statsInterval); ; {
+	statsDue, responsesDue := time.Tick(statsInterval), time.Tick(responsesInterval)
+	stats := func() wire.FromDoor { return wire.FromDoor{Stats: new(door.Stats())} }
+	door.responses.take() // responses from the daemon's absence would look like a burst
+	for {
+		var m wire.FromDoor
 		select {
 		case <-ctx.Done():
-			tick.Stop()
 			return
-		case <-tick.C:
+		case <-statsDue:
+			m = stats()
 		case <-door.failures.news:
+			m = stats()
+		case <-responsesDue:
+			if m.Responses = door.responses.take(); len(m.Responses) == 0 {
+				continue
+			}
 		}
-		stats := door.Stats()
-		if s.say(wire.FromDoor{Stats: &stats}) != nil {
+		if s.say(m) != nil {
 			return // the reader notices too
 		}
 	}

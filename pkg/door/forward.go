@@ -94,6 +94,7 @@ func (f *forwarder) rewrite(p *httputil.ProxyRequest) {
 func (f *forwarder) RoundTrip(r *http.Request) (*http.Response, error) {
 	ctx := r.Context()
 	c, _ := ctx.Value(callKey{}).(*call)
+	e := exchangeOf(ctx)
 	if f.route.Sticky {
 		c.sticky = stickyTask(c.client, f.route.Service)
 	}
@@ -108,9 +109,10 @@ func (f *forwarder) RoundTrip(r *http.Request) (*http.Response, error) {
 			}
 			return nil, err
 		}
+		e.tried = c.target.task
 		response, sent, err := c.target.roundTrip(r)
 		if err == nil {
-			f.answered(ctx, c, response)
+			f.answered(e, c, response)
 			return response, nil
 		}
 		err = fmt.Errorf("task %s: %w", c.target.task, err)
@@ -118,6 +120,9 @@ func (f *forwarder) RoundTrip(r *http.Request) (*http.Response, error) {
 			return nil, err
 		}
 		if errors.Is(err, errRefused) {
+			if c.waits.IsZero() && c.target.draining.Err() == nil { // a request that waits counts once
+				f.door.responses.of(api.Responder{Service: e.service, Task: e.tried}).refused.Add(1)
+			}
 			c.refused, refusal = append(c.refused, c.target), err
 			continue
 		}
@@ -130,9 +135,8 @@ func (f *forwarder) RoundTrip(r *http.Request) (*http.Response, error) {
 }
 
 // answered sets what the client gets besides the task's answer.
-func (f *forwarder) answered(ctx context.Context, c *call, response *http.Response) {
-	e := exchangeOf(ctx)
-	e.task = c.target.task
+func (f *forwarder) answered(e *exchange, c *call, response *http.Response) {
+	e.task, e.waited = c.target.task, time.Since(e.start)
 	if http1.Arrived(response) {
 		c.proxy.FlushInterval = 0 // saves a timer: the answer ends at once
 	}

@@ -2,6 +2,7 @@ package door
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"net"
 	"net/http"
@@ -19,8 +20,10 @@ type exchange struct {
 	// Whoever forwards the request fills these in.
 	service string
 	route   *api.DoorRoute
-	task    api.TaskID
-	failure error // why the service gave no answer, or no complete one
+	task    api.TaskID    // has answered
+	tried   api.TaskID    // got the last attempt
+	waited  time.Duration // until the task's response began; 0: there was none
+	failure error         // why the service gave no answer, or no complete one
 	// set has headers for the answer. They replace the task's.
 	set headers
 
@@ -55,6 +58,9 @@ func (d *Door) finish(e *exchange, r *http.Request) {
 		e.status = http.StatusOK // as the server answers for a handler that wrote nothing
 	}
 	d.stats.count(e.service, e.status, took)
+	if e.service != "" {
+		d.responses.count(api.Responder{Service: e.service, Task: e.tried}, e.status, cmp.Or(e.waited, took))
+	}
 	if e.failure != nil {
 		d.failures.add(d.cfg.Log, e, r)
 	}

@@ -53,15 +53,27 @@ func (s *Store) Add(at time.Time, u *api.ClusterUsage) error {
 	sample := make(map[key]sums, len(u.Nodes)+len(u.Services))
 	for _, n := range u.Nodes {
 		if n.Error == "" {
-			sample[key{api.KindNode, n.Name}] = sumsOf(api.Point{Usage: n.Usage, Disk: api.FullestDisk(n.Disks).Used(), Tasks: float64(n.Tasks)})
+			sample[key{kind: api.KindNode, name: n.Name}] = sumsOf(api.Point{Usage: n.Usage, Disk: api.FullestDisk(n.Disks).Used(), Tasks: float64(n.Tasks)}, api.Responses{})
 		}
 	}
 	for _, svc := range u.Services {
 		if svc.Unmeasured == 0 || svc.Unmeasured < svc.Tasks {
-			sample[key{api.KindService, svc.Name}] = sumsOf(api.Point{Usage: svc.Usage, Tasks: float64(svc.Tasks)})
+			addService(sample, &svc)
 		}
 	}
 	return s.each(func(r *ring) error { return r.add(at, sample) })
+}
+
+// addService adds a service and its versions to a sample. A single version without responses is left out, to save room.
+func addService(sample map[key]sums, svc *api.ServiceUsage) {
+	whole := sumsOf(api.Point{Usage: svc.Usage, Tasks: float64(svc.Tasks)}, svc.Responses)
+	sample[key{kind: api.KindService, name: svc.Name}] = whole
+	if svc.Version != 0 && svc.Responses.Count() > 0 {
+		sample[key{api.KindService, svc.Name, svc.Version}] = whole
+	}
+	for _, v := range svc.Versions {
+		sample[key{api.KindService, svc.Name, v.Version}] = sumsOf(api.Point{Usage: v.Usage, Tasks: float64(v.Tasks)}, v.Responses)
+	}
 }
 
 // Flush writes the unfinished steps.
@@ -85,11 +97,11 @@ func (s *Store) Read(req *api.HistoryRequest, now time.Time) *api.History {
 	for _, name := range req.Names {
 		names[name] = true
 	}
-	t := table{step: r.step, span: span, series: make(map[string][]cell)}
+	t := table{step: r.step, span: span, series: make(map[key][]cell)}
 	for at := now.Add(-span).Truncate(r.step); !at.After(now); at = at.Add(r.step) {
 		r.read(at, func(k key, s sums) {
-			if k.kind == req.Kind && (len(names) == 0 || names[k.name]) {
-				t.add(k.name, at, s)
+			if k.kind == req.Kind && (k.version != 0) == req.Versions && (len(names) == 0 || names[k.name]) {
+				t.add(k, at, s)
 			}
 		})
 		t.shrink()
@@ -100,7 +112,7 @@ func (s *Store) Read(req *api.HistoryRequest, now time.Time) *api.History {
 // table collects an answer.
 type table struct {
 	step, span time.Duration
-	series     map[string][]cell // by name, oldest first
+	series     map[key][]cell // oldest first
 	cells      int
 }
 
@@ -109,13 +121,13 @@ type cell struct {
 	sums
 }
 
-func (t *table) add(name string, at time.Time, s sums) {
-	at, cells := at.Truncate(t.step), t.series[name]
+func (t *table) add(k key, at time.Time, s sums) {
+	at, cells := at.Truncate(t.step), t.series[k]
 	if n := len(cells); n > 0 && cells[n-1].at.Equal(at) {
 		cells[n-1].add(s)
 		return
 	}
-	t.series[name] = append(cells, cell{at, s})
+	t.series[k] = append(cells, cell{at, s})
 	t.cells++
 }
 
@@ -123,10 +135,10 @@ func (t *table) add(name string, at time.Time, s sums) {
 func (t *table) shrink() {
 	for t.cells > maxPoints && 2*t.step*minSteps <= t.span {
 		fine := t.series
-		t.step, t.series, t.cells = 2*t.step, make(map[string][]cell, len(fine)), 0
-		for name, cells := range fine {
+		t.step, t.series, t.cells = 2*t.step, make(map[key][]cell, len(fine)), 0
+		for k, cells := range fine {
 			for _, c := range cells {
-				t.add(name, c.at, c.sums)
+				t.add(k, c.at, c.sums)
 			}
 		}
 	}
@@ -134,12 +146,12 @@ func (t *table) shrink() {
 
 func (t *table) history() *api.History {
 	h := &api.History{Step: t.step, Series: make([]api.Series, 0, len(t.series))}
-	for _, name := range slices.Sorted(maps.Keys(t.series)) {
-		points := make([]api.Point, len(t.series[name]))
-		for i, c := range t.series[name] {
+	for _, k := range slices.SortedFunc(maps.Keys(t.series), key.compare) {
+		points := make([]api.Point, len(t.series[k]))
+		for i, c := range t.series[k] {
 			points[i] = c.mean(c.at.UTC())
 		}
-		h.Series = append(h.Series, api.Series{Name: name, Points: points})
+		h.Series = append(h.Series, api.Series{Name: k.name, Version: k.version, Points: points})
 	}
 	return h
 }

@@ -1,7 +1,9 @@
 package history
 
 import (
+	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -83,6 +85,44 @@ func TestMeans(t *testing.T) {
 	}
 }
 
+// A step's quantiles and share of errors are those of all its responses: a quiet sample does not count like a busy one.
+func TestResponses(t *testing.T) {
+	const fast, slow = 917 * time.Microsecond, 939012 * time.Microsecond // the middles of two buckets
+	good := api.Responses{Times: map[api.TimeBucket]uint64{api.BucketOf(fast): 45}}
+	bad := api.Responses{Times: map[api.TimeBucket]uint64{api.BucketOf(slow): 10}, Errors: 10}
+	dir := t.TempDir()
+	s := New(dir)
+	now := run(t, s, t0, Interval, &api.ClusterUsage{Services: []api.ServiceUsage{{Name: "web", Version: 7, Responses: good}}})
+	now = run(t, s, now, Interval, &api.ClusterUsage{Services: []api.ServiceUsage{{
+		Name: "web", Responses: good.Plus(bad), Versions: []api.VersionUsage{{Version: 7, Responses: good}, {Version: 9, Responses: bad}},
+	}}})
+	if err := s.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	series := func(version api.Index, u api.Usage) api.Series {
+		return api.Series{Name: "web", Version: version, Points: []api.Point{{At: t0, Usage: u}}}
+	}
+	for versions, want := range map[bool][]api.Series{
+		false: {series(0, api.Usage{Errors: 0.1, Median: fast, P99: slow})},
+		true:  {series(7, api.Usage{Median: fast, P99: fast}), series(9, api.Usage{Errors: 1, Median: slow, P99: slow})},
+	} {
+		got := New(dir).Read(&api.HistoryRequest{Kind: api.KindService, Span: 2 * time.Hour, Versions: versions}, now)
+		if diff := cmp.Diff(want, got.Series); diff != "" {
+			t.Errorf("versions: %v (-want +got):\n%s", versions, diff)
+		}
+	}
+}
+
+// The files of version 0.2 stay readable.
+func TestFirstFormat(t *testing.T) {
+	s := New(t.TempDir())
+	data := append(binary.AppendVarint([]byte{1}, t0.Unix()), "\x01\x03\x01\x64\x00\x00\x00\x00\x00\x00\x00\x00web"...)
+	if err := overwrite(s.rings[0].file(t0), binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data))); err != nil {
+		t.Fatal(err)
+	}
+	wantCores(t, s, time.Hour, t0, "0s=0.01")
+}
+
 // After more than a week each span is complete, in at most 400 points, and the files are within
 // the limit even if each has its maximum size.
 func TestWeek(t *testing.T) {
@@ -90,7 +130,7 @@ func TestWeek(t *testing.T) {
 	s, now := New(dir), t0
 	for _, r := range s.rings { // each by itself, with a sample for each step
 		for at := t0.Add(-r.span - 5*r.step); !at.After(t0); at = at.Add(r.step) {
-			if err := r.add(at, map[key]sums{{api.KindService, "web"}: sumsOf(api.Point{})}); err != nil {
+			if err := r.add(at, map[key]sums{{kind: api.KindService, name: "web"}: sumsOf(api.Point{}, api.Responses{})}); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -18,15 +18,24 @@ const maxStepSize = 40 << 10
 
 // key identifies a series.
 type key struct {
-	kind api.Kind
-	name string
+	kind    api.Kind
+	name    string
+	version api.Index // of a service's tasks; 0: all tasks
+}
+
+// compare orders the keys of one kind.
+func (k key) compare(o key) int {
+	return cmp.Or(cmp.Compare(k.name, o.name), cmp.Compare(k.version, o.version))
 }
 
 // kinds are the kinds of series, by their numbers in files.
 var kinds = []api.Kind{api.KindNode, api.KindService}
 
 // sums are the sums of a series' samples, as integers.
-type sums [fields]uint64
+type sums struct {
+	figures   [fields]uint64
+	responses api.Responses
+}
 
 const (
 	samples        = iota
@@ -42,10 +51,10 @@ const (
 	fields
 )
 
-func sumsOf(p api.Point) sums {
+func sumsOf(p api.Point, responses api.Responses) sums {
 	// The upper limit keeps sums from overflowing.
 	round := func(v float64) uint64 { return uint64(math.Round(min(max(v, 0), 1<<40))) }
-	s := sums{
+	s := [fields]uint64{
 		samples: 1, cpu: round(p.CPU * 1e4), memory: round(float64(p.Memory) / 1024),
 		connections: round(float64(p.Connections)), newConnections: round(p.NewConnections * 1e3),
 		requests: round(p.Requests * 1e3), disk: round(p.Disk * 1e4), tasks: round(p.Tasks),
@@ -53,64 +62,83 @@ func sumsOf(p api.Point) sums {
 	if p.Handshake > 0 {
 		s[handshake], s[withHandshake] = round(p.Handshake.Seconds()*1e6), 1
 	}
-	return s
+	return sums{s, responses}
 }
 
 func (s *sums) add(other sums) {
-	for i, v := range other {
-		s[i] += v
+	for i, v := range other.figures {
+		s.figures[i] += v
 	}
+	s.responses = s.responses.Plus(other.responses)
 }
 
 func (s *sums) mean(at time.Time) api.Point {
-	mean := func(field int) float64 { return math.Round(float64(s[field]) / float64(max(s[samples], 1))) }
+	f := &s.figures
+	mean := func(field int) float64 { return math.Round(float64(f[field]) / float64(max(f[samples], 1))) }
 	return api.Point{
 		At: at,
 		Usage: api.Usage{
 			CPU: mean(cpu) / 1e4, Memory: int64(mean(memory)) * 1024,
 			Connections: int(mean(connections)), NewConnections: mean(newConnections) / 1e3,
-			Handshake: time.Duration(s[handshake]/max(s[withHandshake], 1)) * time.Microsecond,
+			Handshake: time.Duration(f[handshake]/max(f[withHandshake], 1)) * time.Microsecond,
 			Requests:  mean(requests) / 1e3,
-		},
+		}.WithResponses(s.responses),
 		Disk:  mean(disk) / 1e4,
-		Tasks: math.Round(float64(s[tasks])*100/float64(max(s[samples], 1))) / 100,
+		Tasks: math.Round(float64(f[tasks])*100/float64(max(f[samples], 1))) / 100,
 	}
 }
 
 // weight ranks the series of a step. A core counts as much as 4 GiB of memory.
-func (s sums) weight() uint64 { return s[cpu] + s[memory]*1e4/(4<<20) }
+func (s sums) weight() uint64 { return s.figures[cpu] + s.figures[memory]*1e4/(4<<20) }
 
-// A step's file has a header, the series, and the CRC-32 of both. A series is a list of uvarints:
-// its kind, the length of its name, and its sums. The name follows.
+// A step's file has a header, the series, and the CRC-32 of both. A series is a list of uvarints: its kind,
+// the length of its name, its figures, its version, and its responses. The name follows. The responses are
+// the number of buckets, each bucket with its count, and the errors if there is a bucket.
 const (
-	stepFormat   = 1
+	firstFormat  = 1 // without versions and responses
+	stepFormat   = 2
 	checksumSize = 4
 )
 
-func stepHeader(start time.Time) []byte {
-	return binary.AppendVarint([]byte{stepFormat}, start.Unix())
+func stepHeader(format byte, start time.Time) []byte {
+	return binary.AppendVarint([]byte{format}, start.Unix())
 }
 
-// encodeStep returns the file of a step. If the series do not fit, it leaves out the services with
-// the least load.
+// encodeStep returns the file of a step. If the series do not fit, it leaves out versions, and then the
+// services with the least load.
 func encodeStep(start time.Time, series map[key]sums) []byte {
-	data := stepHeader(start)
+	data := stepHeader(stepFormat, start)
 	for _, k := range slices.SortedFunc(maps.Keys(series), func(a, b key) int {
 		return cmp.Or(
 			cmp.Compare(slices.Index(kinds, a.kind), slices.Index(kinds, b.kind)),
+			cmp.Compare(min(a.version, 1), min(b.version, 1)),
 			cmp.Compare(series[b].weight(), series[a].weight()),
-			cmp.Compare(a.name, b.name))
+			a.compare(b))
 	}) {
-		more := binary.AppendUvarint(data, uint64(slices.Index(kinds, k.kind)))
-		more = binary.AppendUvarint(more, uint64(len(k.name)))
-		for _, v := range series[k] {
-			more = binary.AppendUvarint(more, v)
-		}
-		if more = append(more, k.name...); len(more)+checksumSize <= maxStepSize {
+		if more := appendSeries(data, k, series[k]); len(more)+checksumSize <= maxStepSize {
 			data = more
 		}
 	}
 	return binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data))
+}
+
+func appendSeries(data []byte, k key, s sums) []byte {
+	put := func(numbers ...uint64) {
+		for _, n := range numbers {
+			data = binary.AppendUvarint(data, n)
+		}
+	}
+	put(uint64(slices.Index(kinds, k.kind)), uint64(len(k.name)))
+	put(s.figures[:]...)
+	times := s.responses.Times
+	put(uint64(k.version), uint64(len(times)))
+	for _, b := range slices.Sorted(maps.Keys(times)) {
+		put(uint64(b), times[b])
+	}
+	if len(times) > 0 {
+		put(s.responses.Errors)
+	}
+	return append(data, k.name...)
 }
 
 // decodeStep calls each for the series in a file, if the file is intact and of the step with this
@@ -120,21 +148,56 @@ func decodeStep(data []byte, start time.Time, each func(key, sums)) {
 	if end < 0 || crc32.ChecksumIEEE(data[:end]) != binary.BigEndian.Uint32(data[end:]) {
 		return
 	}
-	data, ok := bytes.CutPrefix(data[:end], stepHeader(start))
-	for ok && len(data) > 0 {
-		var numbers [2 + fields]uint64
-		for i := range numbers {
-			v, n := binary.Uvarint(data)
-			if n <= 0 {
-				return
-			}
-			numbers[i], data = v, data[n:]
-		}
-		kind, length := numbers[0], numbers[1]
-		if kind >= uint64(len(kinds)) || length > uint64(len(data)) {
+	format := data[0]
+	data, ok := bytes.CutPrefix(data[:end], stepHeader(format, start))
+	if !ok || format != firstFormat && format != stepFormat {
+		return
+	}
+	for d := (decoder{rest: data}); len(d.rest) > 0; {
+		k, s := d.series(format)
+		if d.failed {
 			return
 		}
-		each(key{kinds[kind], string(data[:length])}, sums(numbers[2:]))
-		data = data[length:]
+		each(k, s)
 	}
+}
+
+// decoder reads the series of a file.
+type decoder struct {
+	rest   []byte
+	failed bool
+}
+
+func (d *decoder) number() uint64 {
+	v, n := binary.Uvarint(d.rest)
+	d.rest, d.failed = d.rest[max(n, 0):], d.failed || n <= 0
+	return v
+}
+
+func (d *decoder) series(format byte) (k key, s sums) {
+	kind, length := d.number(), d.number()
+	for i := range s.figures {
+		s.figures[i] = d.number()
+	}
+	if format != firstFormat {
+		k.version, s.responses = api.Index(d.number()), d.responses()
+	}
+	if d.failed = d.failed || kind >= uint64(len(kinds)) || length > uint64(len(d.rest)); !d.failed {
+		k.kind, k.name, d.rest = kinds[kind], string(d.rest[:length]), d.rest[length:]
+	}
+	return k, s
+}
+
+func (d *decoder) responses() (r api.Responses) {
+	buckets := d.number()
+	if buckets == 0 {
+		return r
+	}
+	r.Times = make(map[api.TimeBucket]uint64)
+	for ; buckets > 0 && !d.failed; buckets-- {
+		b := api.TimeBucket(d.number())
+		r.Times[b] = d.number()
+	}
+	r.Errors = d.number()
+	return r
 }

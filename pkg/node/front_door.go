@@ -29,6 +29,7 @@ type trafficParts struct {
 	io.Closer
 	follower   agent.Follower
 	requests   func() map[string]float64
+	responses  func() []api.TaskResponses
 	stats      func() map[api.TaskID]api.DoorStats
 	collectors []prometheus.Collector
 }
@@ -41,7 +42,7 @@ func (m *member) openTrafficParts() error {
 	}
 	doors.SetIngress(m.network.Ingress)
 	supply := feed.New(m.self.Node, doors, func() *rpc.Client { return m.peers.Manager(m.managers.Addr()) }, log)
-	m.traffic = trafficParts{doors, supply, doors.Requests, doors.Stats, []prometheus.Collector{doormetrics.Collector(doors.Stats)}}
+	m.traffic = trafficParts{doors, supply, doors.Requests, doors.Responses, doors.Stats, []prometheus.Collector{doormetrics.Collector(doors.Stats)}}
 	m.run("the front door's secrets", supply.Run)
 	return nil
 }

@@ -13,7 +13,7 @@ import (
 func (m *member) openMeter() error {
 	m.meter = usage.NewMeter(usage.Sources{
 		Proc: "/proc", Cgroups: "/sys/fs/cgroup", Containers: m.containers, Disks: m.diskList,
-		Traffic: m.network.Traffic, Requests: m.traffic.requests, Now: time.Now,
+		Traffic: m.network.Traffic, Requests: m.traffic.requests, Responses: m.traffic.responses, Now: time.Now,
 	})
 	return nil
 }

@@ -127,3 +127,26 @@ func Dropped(e *api.NetExample) string {
 	return fmt.Sprintf("%v ago on %s: %s %s -> %s, %d bytes",
 		max(0, e.Ago).Round(time.Second), e.Device, e.Protocol, end(e.Source), end(e.Destination), e.Length)
 }
+
+// Percent formats a share from 0 to 1. Only none is 0%, and only all is 100%.
+func Percent(share float64) string {
+	switch percent := 100 * share; {
+	case 0 < percent && percent < 9.95:
+		return fmt.Sprintf("%.1f%%", max(percent, 0.1))
+	case percent < 100:
+		return fmt.Sprintf("%.0f%%", min(percent, 99))
+	}
+	return "100%"
+}
+
+// ResponseTime formats a short duration: 0.4 ms, 120 ms, 3.1 s.
+func ResponseTime(d time.Duration) string {
+	value, unit := max(d.Seconds()*1000, 0.1), "ms"
+	if value >= 999.5 {
+		value, unit = d.Seconds(), "s"
+	}
+	if value < 9.95 {
+		return fmt.Sprintf("%.1f %s", value, unit)
+	}
+	return fmt.Sprintf("%.0f %s", value, unit)
+}

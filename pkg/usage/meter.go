@@ -1,6 +1,7 @@
 package usage
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -15,6 +16,8 @@ const (
 	shortestSpan = 500 * time.Millisecond
 	// longestSpan is how long readings are kept.
 	longestSpan = 25 * time.Second
+	// responseSpan is the span of Load.Responses. A shorter one has too few responses for a share or a quantile.
+	responseSpan = 10 * time.Second
 )
 
 // Sources tell a Meter what to measure. None of them may depend on a container engine that hangs.
@@ -26,7 +29,9 @@ type Sources struct {
 	// Traffic returns the totals by task address, Requests the rates by service.
 	Traffic  func() (map[netip.Addr]api.Traffic, error)
 	Requests func() map[string]float64
-	Now      func() time.Time
+	// Responses returns the totals by task.
+	Responses func() []api.TaskResponses
+	Now       func() time.Time
 }
 
 // Meter measures the load of a node when it is asked.
@@ -40,10 +45,11 @@ type Meter struct {
 
 // reading has the counters at a moment.
 type reading struct {
-	at      time.Time
-	machine machine
-	tasks   map[api.TaskID]api.Consumed
-	traffic map[netip.Addr]api.Traffic
+	at        time.Time
+	machine   machine
+	tasks     map[api.TaskID]api.Consumed
+	traffic   map[netip.Addr]api.Traffic
+	responses []api.TaskResponses
 }
 
 func NewMeter(src Sources) *Meter {
@@ -54,13 +60,16 @@ func NewMeter(src Sources) *Meter {
 // Without an earlier reading, it waits shortestSpan and reads again.
 func (m *Meter) Load(ctx context.Context, span time.Duration) (*api.Load, error) {
 	for {
-		before, now, err := m.read(span)
+		readings, err := m.read()
 		if err != nil {
 			return nil, err
 		}
-		if before != nil {
-			load := between(before, now)
+		now := readings[len(readings)-1]
+		if len(readings) > 1 {
+			load := between(closest(readings, span), now)
 			load.Disks, load.Requests = m.Disks(), m.Requests()
+			before := closest(readings, responseSpan)
+			load.Responses, load.ResponseSpan = api.ResponsesSince(before.responses, now.responses), now.at.Sub(before.at)
 			return load, nil
 		}
 		select {
@@ -71,27 +80,25 @@ func (m *Meter) Load(ctx context.Context, span time.Duration) (*api.Load, error)
 	}
 }
 
-// read returns a current reading, and the earlier reading whose age is closest to span. before is nil
-// if there is no earlier reading.
-func (m *Meter) read(span time.Duration) (before, now *reading, err error) {
+// read returns the readings, oldest first. The last one is current.
+func (m *Meter) read() ([]*reading, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if n := len(m.readings); n == 0 || m.Now().Sub(m.readings[n-1].at) >= shortestSpan {
 		r, err := m.take()
 		if err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 		m.readings = append(slices.DeleteFunc(m.readings, func(old *reading) bool { return r.at.Sub(old.at) > longestSpan }), r)
 	}
-	last := len(m.readings) - 1
-	now = m.readings[last]
-	off := func(r *reading) time.Duration { return (now.at.Sub(r.at) - span).Abs() }
-	for _, r := range m.readings[:last] {
-		if before == nil || off(r) < off(before) {
-			before = r
-		}
-	}
-	return before, now, nil
+	return slices.Clone(m.readings), nil
+}
+
+// closest returns the reading whose age at the last reading is closest to span. There are at least two readings.
+func closest(readings []*reading, span time.Duration) *reading {
+	last := len(readings) - 1
+	off := func(r *reading) time.Duration { return (readings[last].at.Sub(r.at) - span).Abs() }
+	return slices.MinFunc(readings[:last], func(a, b *reading) int { return cmp.Compare(off(a), off(b)) })
 }
 
 func (m *Meter) take() (*reading, error) {
@@ -99,7 +106,7 @@ func (m *Meter) take() (*reading, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &reading{}
+	r := &reading{responses: m.Responses()}
 	if r.traffic, err = m.Traffic(); err != nil {
 		return nil, err
 	}

@@ -85,6 +85,7 @@ func sources(containers map[api.TaskID]string, traffic map[netip.Addr]api.Traffi
 		Containers: func() (map[api.TaskID]string, error) { return containers, nil },
 		Disks:      func() []api.DiskUsage { return nil },
 		Requests:   func() map[string]float64 { return nil },
+		Responses:  func() []api.TaskResponses { return nil },
 		Traffic:    func() (map[netip.Addr]api.Traffic, error) { return maps.Clone(traffic), nil },
 	}
 }
@@ -105,6 +106,11 @@ func TestLoad(t *testing.T) {
 	containers, traffic := map[api.TaskID]string{"steady": "a"}, make(map[netip.Addr]api.Traffic)
 	src := sources(containers, traffic)
 	src.Proc, src.Cgroups, src.Now = dir, dir, func() time.Time { return now }
+	var answered uint64
+	responses := func(n uint64) []api.TaskResponses {
+		return []api.TaskResponses{{Responder: api.Responder{Service: "web"}, Responses: api.Responses{Times: map[api.TimeBucket]uint64{9: 2 * n}, Errors: n}}}
+	}
+	src.Responses = func() []api.TaskResponses { return responses(answered) }
 	m := NewMeter(src)
 	used, idle, reused := netip.MustParseAddr("10.0.0.1"), netip.MustParseAddr("10.0.0.2"), netip.MustParseAddr("10.0.0.3")
 	traffic[idle], traffic[reused] = api.Traffic{New: 7}, api.Traffic{New: 900}
@@ -121,16 +127,18 @@ func TestLoad(t *testing.T) {
 			"meminfo": "MemTotal: 8 kB\nMemFree: 1 kB\nMemAvailable: 5 kB\n",
 		})
 		n := uint64(second)
+		answered = n
 		traffic[used] = api.Traffic{Open: 4, New: 3 * n, Handshakes: 2 * n, HandshakeTime: time.Duration(n)}
-		if _, _, err := m.read(0); err != nil {
+		if _, err := m.read(); err != nil {
 			t.Fatal(err)
 		}
 	}
 	got, err := m.Load(t.Context(), 10*time.Second+time.Millisecond)
 	want := &api.Load{
 		Span: 10 * time.Second, Machine: api.Consumed{CPU: 10 * time.Second, Memory: 3 << 10}, CPUs: 2, MemoryTotal: 8 << 10,
-		Tasks:   map[api.TaskID]api.Consumed{"steady": {CPU: 5 * time.Second, Memory: 70}, "new": {CPU: time.Second, Memory: 70}, "adopted": {Memory: 70}},
-		Traffic: map[netip.Addr]api.Traffic{used: {Open: 4, New: 30, Handshakes: 20, HandshakeTime: 10}, reused: {Open: 1}},
+		Tasks:     map[api.TaskID]api.Consumed{"steady": {CPU: 5 * time.Second, Memory: 70}, "new": {CPU: time.Second, Memory: 70}, "adopted": {Memory: 70}},
+		Traffic:   map[netip.Addr]api.Traffic{used: {Open: 4, New: 30, Handshakes: 20, HandshakeTime: 10}, reused: {Open: 1}},
+		Responses: responses(10), ResponseSpan: 10 * time.Second,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("%v (-want +got):\n%s", err, diff)

@@ -2,6 +2,7 @@ package observe
 
 import (
 	"cmp"
+	"maps"
 	"math"
 	"net/netip"
 	"slices"
@@ -15,7 +16,8 @@ import (
 func sumUsage(snap *api.Snapshot, answers map[api.NodeID]nodeLoad, at time.Time) *api.ClusterUsage {
 	usage := &api.ClusterUsage{At: at, Nodes: []api.NodeUsage{}, Services: []api.ServiceUsage{}}
 	traffic, requests := sumTraffic(answers)
-	services, nodes := make(map[api.ServiceID]tally), make(map[api.NodeID]tally)
+	byTask, byService := sumResponses(answers)
+	services, nodes := make(map[api.ServiceID]versions), make(map[api.NodeID]tally)
 	for _, t := range snap.Tasks {
 		node := snap.Nodes[t.NodeID]
 		if node == nil {
@@ -25,6 +27,7 @@ func sumUsage(snap *api.Snapshot, answers map[api.NodeID]nodeLoad, at time.Time)
 		if t.Endpoint.State != api.EndpointGone {
 			sum = traffic[t.Endpoint.Addr]
 		}
+		sum = sum.plus(byTask[t.ID])
 		if t.Status.State == api.TaskRunning {
 			sum.running = 1
 		}
@@ -39,14 +42,12 @@ func sumUsage(snap *api.Snapshot, answers map[api.NodeID]nodeLoad, at time.Time)
 		} else {
 			sum.ended = sum.running
 		}
-		services[t.ServiceID], nodes[t.NodeID] = services[t.ServiceID].plus(sum), nodes[t.NodeID].plus(sum)
+		services[t.ServiceID] = services[t.ServiceID].plus(t, sum)
+		sum.requests, sum.responses = 0, api.Responses{} // nodes have none
+		nodes[t.NodeID] = nodes[t.NodeID].plus(sum)
 	}
 	for id, svc := range snap.Services {
-		sum := services[id]
-		sum.requests = requests[svc.Spec.Name]
-		usage.Services = append(usage.Services, api.ServiceUsage{
-			ID: id, Name: svc.Spec.Name, Usage: sum.usage(), Tasks: sum.running, Unmeasured: sum.unmeasured, Ended: sum.ended,
-		})
+		usage.Services = append(usage.Services, serviceUsage(svc, services[id], requests[svc.Spec.Name], byService[svc.Spec.Name]))
 	}
 	for _, node := range find.Nodes(snap) {
 		usage.Nodes = append(usage.Nodes, nodeUsage(node, answers[node.ID], nodes[node.ID]))
@@ -79,6 +80,59 @@ func sumTraffic(answers map[api.NodeID]nodeLoad) (map[netip.Addr]tally, map[stri
 	return traffic, requests
 }
 
+// sumResponses returns the responses by task, and by the name of their service. A service also has the
+// responses to requests that reached no task.
+func sumResponses(answers map[api.NodeID]nodeLoad) (map[api.TaskID]tally, map[string]api.Responses) {
+	byTask, byService := make(map[api.TaskID]tally), make(map[string]api.Responses)
+	for _, a := range answers {
+		if a.load == nil || a.load.ResponseSpan <= 0 {
+			continue
+		}
+		for _, r := range a.load.Responses {
+			byTask[r.Task] = byTask[r.Task].plus(tally{requests: float64(r.Count()) / a.load.ResponseSpan.Seconds(), responses: r.Responses})
+			byService[r.Service] = byService[r.Service].Plus(r.Responses)
+		}
+	}
+	return byTask, byService
+}
+
+// versions is the load of a service's tasks by their SpecVersion.
+type versions map[api.Index]version
+
+type version struct {
+	tally
+	image string
+}
+
+// plus adds the load of a task, and returns the map as append does.
+func (v versions) plus(t *api.Task, load tally) versions {
+	if v == nil {
+		v = make(versions)
+	}
+	v[t.SpecVersion] = version{v[t.SpecVersion].plus(load), t.Spec.Image}
+	return v
+}
+
+// serviceUsage lists the versions that have running tasks or recent responses.
+func serviceUsage(svc *api.Service, all versions, requests float64, responses api.Responses) api.ServiceUsage {
+	u := api.ServiceUsage{ID: svc.ID, Name: svc.Spec.Name, Responses: responses}
+	var sum tally
+	for _, index := range slices.Sorted(maps.Keys(all)) {
+		v := all[index]
+		if sum = sum.plus(v.tally); v.running > 0 || v.requests > 0 {
+			u.Versions = append(u.Versions, api.VersionUsage{
+				Version: index, Current: index == svc.SpecVersion, Image: v.image, Usage: v.usage(), Tasks: v.running, Responses: v.responses,
+			})
+		}
+	}
+	if len(u.Versions) == 1 {
+		u.Version, u.Versions = u.Versions[0].Version, nil
+	}
+	sum.requests, sum.responses = requests, responses
+	u.Usage, u.Tasks, u.Unmeasured, u.Ended = sum.usage(), sum.running, sum.unmeasured, sum.ended
+	return u
+}
+
 func nodeUsage(node *api.Node, answer nodeLoad, tasks tally) api.NodeUsage {
 	u := api.NodeUsage{ID: node.ID, Name: node.Hostname, Tasks: tasks.running, Ended: tasks.ended}
 	load := answer.load
@@ -102,13 +156,14 @@ type tally struct {
 	running, unmeasured, ended, open                 int
 	memory                                           int64
 	cpu, opened, requests, handshakes, handshakeTime float64
+	responses                                        api.Responses
 }
 
 func (t tally) plus(o tally) tally {
 	return tally{
 		running: t.running + o.running, unmeasured: t.unmeasured + o.unmeasured, ended: t.ended + o.ended, open: t.open + o.open,
 		memory: t.memory + o.memory, cpu: t.cpu + o.cpu, opened: t.opened + o.opened, requests: t.requests + o.requests,
-		handshakes: t.handshakes + o.handshakes, handshakeTime: t.handshakeTime + o.handshakeTime,
+		handshakes: t.handshakes + o.handshakes, handshakeTime: t.handshakeTime + o.handshakeTime, responses: t.responses.Plus(o.responses),
 	}
 }
 
@@ -118,5 +173,5 @@ func (t tally) usage() api.Usage {
 	if t.handshakes > 0 {
 		u.Handshake = time.Duration(t.handshakeTime / t.handshakes)
 	}
-	return u
+	return u.WithResponses(t.responses)
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/orch-dev/orch/pkg/api"
 )
@@ -61,6 +62,42 @@ func TestSumUsage(t *testing.T) {
 		},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+// Quantiles come from the responses at all nodes together. Requests without a task count only for the service.
+func TestSumResponses(t *testing.T) {
+	task := func(id api.TaskID, version api.Index, state api.TaskState) api.Change {
+		return api.Change{Task: &api.Task{
+			ID: id, ServiceID: "s", NodeID: "a", SpecVersion: version, Spec: api.TaskSpec{Image: fmt.Sprint("web:", version)}, Status: api.TaskStatus{State: state},
+		}}
+	}
+	snap := (&api.Snapshot{}).With([]api.Change{
+		{Node: &api.Node{ID: "a"}}, {Node: &api.Node{ID: "b"}}, {Service: &api.Service{ID: "s", Spec: spec("web"), SpecVersion: 3}},
+		task("gone", 1, api.TaskShutdown), task("old", 2, api.TaskRunning), task("new", 3, api.TaskRunning),
+	})
+	const fast, slow = 917 * time.Microsecond, 939012 * time.Microsecond // the middles of two buckets
+	sent := func(task api.TaskID, took time.Duration, n, errors uint64) api.TaskResponses {
+		return api.TaskResponses{
+			Responder: api.Responder{Service: "web", Task: task},
+			Responses: api.Responses{Times: map[api.TimeBucket]uint64{api.BucketOf(took): n}, Errors: errors},
+		}
+	}
+	load := func(responses ...api.TaskResponses) nodeLoad {
+		return nodeLoad{load: &api.Load{Span: time.Second, Requests: map[string]float64{"web": 5}, Responses: responses, ResponseSpan: 10 * time.Second}}
+	}
+	got := sumUsage(snap, map[api.NodeID]nodeLoad{
+		"a": load(sent("old", fast, 50, 0), sent("new", fast, 10, 0)), "b": load(sent("new", slow, 30, 10), sent("", fast, 10, 10)),
+	}, t0)
+	want := []api.ServiceUsage{{
+		ID: "s", Name: "web", Usage: api.Usage{Requests: 10, Errors: 0.2, Median: fast, P99: slow}, Tasks: 2, Ended: 2,
+		Versions: []api.VersionUsage{
+			{Version: 2, Image: "web:2", Usage: api.Usage{Requests: 5, Median: fast, P99: fast}, Tasks: 1},
+			{Version: 3, Current: true, Image: "web:3", Usage: api.Usage{Requests: 4, Errors: 0.25, Median: slow, P99: slow}, Tasks: 1},
+		},
+	}}
+	if diff := cmp.Diff(want, got.Services, cmpopts.IgnoreTypes(api.Responses{})); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

@@ -34,6 +34,7 @@ var observed = map[string]func(*transfer) error{
 	"frontend_stats": (*transfer).addCounters, "backend_stats": (*transfer).addCounters, "verdicts": (*transfer).addCounters,
 	"handshakes": (*transfer).addCounters, "examples": (*transfer).addCounters,
 	"handshake_sums": nil, // not copied: readers use only the increase
+	"failures":       nil, // likewise
 	"packet_room":    nil, // scratch memory
 	"entrances":      nil, // not copied: the daemon fills it soon after its start
 	"hops":           nil, // a cache of the routing table

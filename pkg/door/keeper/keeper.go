@@ -44,6 +44,8 @@ type Keeper struct {
 	doors   map[api.TaskID]*door
 	away    map[api.TaskID]bool // not awaited: it has ended, or did not apply a plan in time
 	news    chan struct{}       // closes when one of these, or of a door's fields, changes
+
+	responses responseTotals
 }
 
 // door is a connected front door.
@@ -78,6 +80,7 @@ func Listen(path string, log *slog.Logger) (*Keeper, error) {
 		return nil, errors.Join(err, l.Close())
 	}
 	k := &Keeper{log: log, listener: l, doors: make(map[api.TaskID]*door), away: make(map[api.TaskID]bool), news: make(chan struct{})}
+	k.responses = make(responseTotals)
 	k.running.Go(k.accept)
 	return k, nil
 }
@@ -145,6 +148,8 @@ func (k *Keeper) serve(conn net.Conn) error {
 		case m.Stats != nil:
 			d.stats = *m.Stats
 			d.meter.add(m.Stats, time.Now())
+		case m.Responses != nil:
+			k.responses.add(m.Responses, time.Now())
 		case m.Applied != 0:
 			d.applied = m.Applied
 			if m.Applied == k.change.Number {

@@ -33,6 +33,8 @@ type FromDoor struct {
 	Serves  bool           `json:"serves,omitempty"`
 	Applied uint64         `json:"applied,omitempty"` // number of the last change in force
 	Stats   *api.DoorStats `json:"stats,omitempty"`
+	// Responses were sent since the last message with this field.
+	Responses []api.TaskResponses `json:"responses,omitempty"`
 	// Ingress asks at which node a client's connection entered the cluster. The question has a connection to the
 	// daemon of its own, which ends without an answer if the daemon does not know.
 	Ingress *Connection `json:"ingress,omitempty"`

@@ -2,6 +2,7 @@ package top
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,6 +33,7 @@ func (v topView) lines(c *overview.Cluster, height, width int) []topLine {
 	broken := overview.Problems(c)
 	problems, changes := problemLines(broken), changeLines(overview.Changes(c.Events, topChanges), now)
 	nodes, workload := v.rows(c)
+	workload = withVersions(workload)
 	room := share(height-topFrame, []int{len(problems), len(workload), len(nodes), len(changes)}, []int{2, 3, 2, 1})
 	if n := room[0]; 0 < n && n < len(problems) {
 		problems[n-1].text = fmt.Sprintf("%s (`orch top --no-stream` shows all)", overview.Counted(countProblems(problems[n-1:]), "more problem"))
@@ -150,6 +152,10 @@ var (
 	handshakeColumn = topColumn{heading: "HANDSHAKE", cell: handshake, fit: fit.Rule{Drop: 1}}
 	noteColumn      = topColumn{heading: "NOTE", cell: func(r *topRow) string { return r.Error }, text: true, sparse: true, fit: fit.Rule{Min: 15, Drop: 4, CutEnd: true}}
 
+	errorsColumn = responseColumn("5XX", 7, func(r *topRow) string { return overview.Percent(r.Errors) })
+	medianColumn = responseColumn("MEDIAN", 5, func(r *topRow) string { return overview.ResponseTime(r.Median) })
+	p99Column    = responseColumn("P99", 4, func(r *topRow) string { return overview.ResponseTime(r.P99) })
+
 	nodeColumns = []topColumn{
 		nameColumn("NODE"),
 		{heading: "TASKS", cell: func(r *topRow) string { return strconv.Itoa(r.Tasks) }, fit: fit.Rule{Drop: 2}},
@@ -167,19 +173,45 @@ var (
 		{heading: "TASKS", cell: func(r *topRow) string { return r.replicas }, text: true},
 		coresColumn, memoryColumn, openColumn, openedColumn,
 		{heading: "REQ/S", cell: requestRate, sparse: true, fit: fit.Rule{Drop: 5}},
-		handshakeColumn, noteColumn,
+		handshakeColumn, noteColumn, errorsColumn, medianColumn, p99Column,
 	}
 	taskColumns = []topColumn{
 		nameColumn("TASK"),
 		{heading: "NODE", cell: func(r *topRow) string { return r.Node }, text: true, fit: fit.Rule{Min: 8, Drop: 5}},
 		coresColumn, memoryColumn,
 		{heading: "OF LIMIT", cell: memoryShare, sparse: true, fit: fit.Rule{Drop: 4}},
-		openColumn, openedColumn, handshakeColumn,
+		openColumn, openedColumn, handshakeColumn, errorsColumn, medianColumn, p99Column,
 	}
 )
 
 func nameColumn(heading string) topColumn {
 	return topColumn{heading: heading, cell: func(r *topRow) string { return r.Name }, text: true, fit: fit.Rule{Min: 18}}
+}
+
+// responseColumn is empty for rows without responses.
+func responseColumn(heading string, drop int, figure func(*topRow) string) topColumn {
+	return topColumn{heading: heading, sparse: true, fit: fit.Rule{Drop: drop}, cell: func(r *topRow) string {
+		if r.Median == 0 {
+			return ""
+		}
+		return figure(r)
+	}}
+}
+
+// withVersions puts a row for each version below a service that has several.
+func withVersions(rows []topRow) (all []topRow) {
+	for _, r := range rows {
+		all = append(all, r)
+		for _, v := range r.Versions {
+			age := "old"
+			if v.Current {
+				age = "new"
+			}
+			image, _, _ := strings.Cut(path.Base(v.Image), "@")
+			all = append(all, topRow{Name: "  " + age + " " + image, Usage: v.Usage, replicas: strconv.Itoa(v.Tasks), unmeasured: r.unmeasured})
+		}
+	}
+	return all
 }
 
 func memoryShare(r *topRow) string { return usedPercent(float64(r.Memory), float64(r.MemoryLimit)) }

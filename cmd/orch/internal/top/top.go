@@ -190,6 +190,8 @@ type topRow struct {
 	Disks       []api.DiskUsage `json:"disks,omitempty"`
 	Error       string          `json:"error,omitempty"`   // why figures are missing
 	Problem     string          `json:"problem,omitempty"` // what is broken
+	// Versions splits a service whose tasks have several.
+	Versions []api.VersionUsage `json:"versions,omitempty"`
 
 	replicas   string
 	unmeasured bool // it has no figures at all
@@ -243,7 +245,7 @@ func serviceRows(c *overview.Cluster) (rows []topRow) {
 	}
 	for _, s := range c.Usage.Services {
 		row := topRow{
-			Kind: api.KindService, ID: string(s.ID), Name: s.Name, Usage: s.Usage, Tasks: s.Tasks,
+			Kind: api.KindService, ID: string(s.ID), Name: s.Name, Usage: s.Usage, Tasks: s.Tasks, Versions: s.Versions,
 			replicas: cmp.Or(replicas[s.ID], fmt.Sprint(s.Tasks)),
 		}
 		if s.Unmeasured > 0 {

@@ -1,0 +1,70 @@
+package door
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+func TestResponsesByTask(t *testing.T) {
+	ctx, hangUp := context.WithCancel(t.Context())
+	f := start(t, task(t, "up", func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/500":
+			w.WriteHeader(http.StatusInternalServerError)
+		case "/502":
+			panic(http.ErrAbortHandler)
+		case "/499":
+			hangUp()
+			<-r.Context().Done()
+		}
+	}))
+	client := f.client()
+	for _, path := range []string{"/", "/500", "/502"} {
+		get(t, client, "https://example.com"+path)
+	}
+	get(t, client, "http://unknown.example/")
+	if _, err := client.Do(must(http.NewRequestWithContext(ctx, "GET", "https://example.com/499", nil))); err == nil {
+		t.Error("a cancelled request has a response")
+	}
+	closed := must(net.Listen("tcp", "127.0.0.1:0"))
+	closed.Close()
+	for _, plan := range []*api.DoorPlan{planFor(taskAt("down", closed.Addr())), planFor()} {
+		f.apply(plan)
+		get(t, client, "https://example.com/")
+	}
+	client.CloseIdleConnections()
+	f.stop()
+	f.wait()
+
+	type counts struct{ All, Errors, Refused uint64 }
+	got := make(map[api.Responder]counts)
+	for _, r := range f.responses.take() {
+		got[r.Responder] = counts{r.Count(), r.Errors, r.Refused}
+	}
+	want := map[api.Responder]counts{{Service: "web", Task: "up"}: {4, 2, 0}, {Service: "web", Task: "down"}: {1, 1, 1}, {Service: "web"}: {1, 1, 0}}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+// Counting allocates nothing, and the counters of a task that has gone are removed.
+func TestResponsesTakeNoMemory(t *testing.T) {
+	var r responses
+	task := api.Responder{Service: "web", Task: "t1"}
+	if n := testing.AllocsPerRun(100, func() { r.count(task, http.StatusOK, time.Second) }); n > 0 {
+		t.Errorf("%v allocations for a response", n)
+	}
+	for range idleTakes + 1 {
+		r.take()
+	}
+	if _, left := r.tasks.Load(task); left {
+		t.Error("the counters are still there")
+	}
+}
