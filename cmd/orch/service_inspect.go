@@ -30,6 +30,9 @@ func prettyService(s *api.ServiceEntry) inspect.Page {
 		p.Add(1, "Started", u.StartedAt)
 		p.Add(1, "Completed", u.EndedAt)
 		p.Add(1, "Message", overview.OneLine(u.Message))
+		if u.Verdict != nil && u.Verdict.Why != u.Message {
+			p.Add(1, "Warning", u.Verdict.Why)
+		}
 	}
 	addPlacement(&p, &spec.Placement)
 	addRules(&p, "Update config", spec.Update)

@@ -275,6 +275,8 @@ type Problem struct {
 	Name string `json:"name"`
 	Why  string `json:"why"`
 	Do   string `json:"do"` // the advice, with its command
+	// FailsClients: the service does not serve, although its tasks run.
+	FailsClients bool `json:"failsClients,omitempty"`
 }
 
 // ServiceEntry is a row of `orch service ls`.

@@ -41,6 +41,9 @@ func (s *Service) IsCanary(t *Task) bool { return s.InCanary() && t.SpecVersion 
 func (s *Service) Promoted(now time.Time) *Service {
 	next := s.WithUpdate(UpdateRunning, "", now)
 	next.Update.Canary = false
+	if s.Update.Running() { // the warning stands; a user who ends a pause has overruled it
+		next.Update.Verdict = s.Update.Verdict
+	}
 	return next
 }
 

@@ -37,7 +37,7 @@ func (c *Change) Format() Format {
 		return FormatRecords
 	case svc != nil && (svc.hasBackups() || svc.Spec.OnAddressChange != nil):
 		return FormatRecords
-	case svc != nil && svc.hasCanary():
+	case svc != nil && (svc.hasCanary() || svc.failsOnErrors()):
 		return FormatRecords
 	case svc != nil && (svc.Spec.HasHooks() || svc.Previous.HasHooks() || svc.Deployed.HasHooks()), c.Task != nil && c.Task.Spec.Hooks != nil:
 		return FormatRecords

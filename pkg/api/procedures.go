@@ -26,6 +26,7 @@ var (
 	CallClock        = unary[Empty, Clock]("/orch.agent/Clock", AccessManager, ByNode, Reads)
 	CallDiagnose     = unary[Empty, NodeFacts]("/orch.agent/Diagnose", AccessManager, ByNode, Reads)
 	CallLoad         = unary[LoadRequest, Load]("/orch.agent/Load", AccessManager, ByNode, Reads)
+	CallClientTotals = unary[Empty, ClientTotals]("/orch.agent/ClientTotals", AccessManager, ByNode, Reads)
 	CallDoorFailures = unary[Empty, DoorFailures]("/orch.agent/DoorFailures", AccessManager, ByNode, Reads)
 	CallTaskLogs     = stream[TaskLogsRequest, LogChunk]("/orch.agent/TaskLogs", AccessManager, ByNode, Reads)
 	CallMissingPaths = unary[Paths, Paths]("/orch.agent/MissingPaths", AccessManager, ByNode, Writes) // returns the paths that do not exist on the node

@@ -70,7 +70,7 @@ type UpdateStatus struct {
 	Undoes Index `json:"undoes,omitempty"`
 	// Restarts: the update only restarts the tasks. Service.Previous is still the spec before the last real one.
 	Restarts bool `json:"restarts,omitempty"`
-	// Verdict is set by the leader if the new tasks have served clients clearly worse since Since.
+	// Verdict is set by the leader if the new tasks have served clients clearly worse. Resuming clears it.
 	Verdict *Verdict `json:"verdict,omitempty"`
 }
 

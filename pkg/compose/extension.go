@@ -18,6 +18,9 @@ func (c *converter) extension(at string, in types.ServiceConfig, spec *api.Servi
 	if value, ok := given["progress_deadline"]; ok {
 		spec.ProgressDeadline = c.someTime(at+".progress_deadline", value)
 	}
+	if value, ok := given["fail_on_errors"]; ok {
+		spec.FailOnErrors = c.yes(at+".fail_on_errors", value)
+	}
 	if value, ok := given["singleton"]; ok {
 		at := at + ".singleton"
 		yes := c.yes(at, value)

@@ -212,6 +212,7 @@ var serviceRules = []rule{
 	{"services.*.working_dir", honoured, ""},
 	{"services.*.x-orch", honoured, ""},
 	{"services.*.x-orch.progress_deadline", honoured, ""},
+	{"services.*.x-orch.fail_on_errors", honoured, ""},
 	{"services.*.x-orch.max_concurrent", honoured, ""},
 	{"services.*.x-orch.singleton", honoured, ""},
 	{"services.*.x-orch.on_address_change", honoured, ""},

@@ -14,6 +14,7 @@ import (
 	"github.com/orch-dev/orch/pkg/feature/frontdoor"
 	"github.com/orch-dev/orch/pkg/feature/imagegc"
 	"github.com/orch-dev/orch/pkg/feature/jobs"
+	"github.com/orch-dev/orch/pkg/feature/judge"
 	"github.com/orch-dev/orch/pkg/feature/notify"
 	"github.com/orch-dev/orch/pkg/feature/releases"
 	"github.com/orch-dev/orch/pkg/feature/volumes"
@@ -31,6 +32,7 @@ func (m *member) listFeatures() feature.List {
 		}),
 		frontdoor.New(frontdoor.Config{ResolvConf: m.ResolvConf, Stats: m.traffic.stats}),
 		jobs.New(),
+		judge.New(judge.Config{Responses: m.traffic.responses, Connections: m.network.Connections}),
 		addresses.New(m.addresses),
 		addresshooks.New(addresshooks.Config{Addresses: addresses.List, Holders: m.addresses.Holders, Alive: m.gossip.alive}),
 		addressapi.New(addressapi.Config{View: m.agent.Serving, Addresses: addresses.List, Log: m.log.With("part", "addresses")}),

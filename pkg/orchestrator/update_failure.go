@@ -7,15 +7,19 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// judge pauses an update or rolls it back if it has failed in too many slots. It returns the
-// resulting service, which is svc if nothing changes.
+// judge pauses an update or rolls it back if it has failed in too many slots, or by its clients' errors. It
+// returns the resulting service, which is svc if nothing changes.
 func (p *planner) judge(svc *api.Service, slots []*slot) *api.Service {
 	if !svc.Update.Running() {
 		return svc
 	}
 	n, why := p.failures(svc, slots)
 	rules := svc.Rules()
-	if n <= tolerated(svc, len(slots)) || rules.FailureAction == api.FailureContinue {
+	failed := n > tolerated(svc, len(slots))
+	if !failed && svc.FailsClients() {
+		failed, why = true, svc.Update.Verdict.Why
+	}
+	if !failed || rules.FailureAction == api.FailureContinue {
 		return svc
 	}
 	state := api.UpdatePaused
@@ -135,9 +139,9 @@ func endOf(t *task) string {
 
 // finish ends an update once every slot has failed or has a current task that was monitored long
 // enough. A paused update ends only if all slots serve after all: their failed tasks were restarted
-// and work. It returns the service like judge does.
+// and work. Tasks that fail their clients do not. It returns the service like judge does.
 func (p *planner) finish(svc *api.Service, slots []*slot) *api.Service {
-	if !svc.Update.Running() && !svc.Update.Paused() || svc.InCanary() {
+	if !svc.Update.Running() && !svc.Update.Paused() || svc.InCanary() || svc.Update.Paused() && svc.FailsClients() {
 		return svc
 	}
 	for _, s := range slots {

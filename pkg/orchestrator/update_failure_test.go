@@ -85,6 +85,27 @@ func TestJudge(t *testing.T) {
 	})
 }
 
+// A verdict counts for failure_action only with fail_on_errors, and only if it is about errors.
+func TestVerdicts(t *testing.T) {
+	const why = "the new tasks fail more clients"
+	judged := func(strict, errors bool, more ...func(*api.Service)) *api.Snapshot {
+		verdict := func(s *api.Service) {
+			s.Spec.FailOnErrors, s.Update.Verdict = strict, &api.Verdict{Why: why, Errors: errors}
+		}
+		return state(updating(append(more, verdict)...), task("t31", 1, "a", api.TaskRunning), task("t32", 2, "b", api.TaskRunning), task("t33", 3, "c", api.TaskRunning))
+	}
+	warned, slower, paused := judged(false, true), judged(true, false), judged(true, true)
+	back, ignored := judged(true, true, onFailure(api.FailureRollback)), judged(true, true, onFailure(api.FailureContinue))
+	runPlans(t, []planTest{
+		{"errors are only a warning by default", warned, []api.Change{becomes(warned, api.UpdateCompleted, "")}},
+		{"slow responses are only a warning", slower, []api.Change{becomes(slower, api.UpdateCompleted, "")}},
+		{"errors pause the update", paused, []api.Change{becomes(paused, api.UpdatePaused, why)}},
+		{"it stays paused although all tasks run", judged(true, true, func(s *api.Service) { s.Update.State = api.UpdatePaused }), nil},
+		{"errors roll it back", back, []api.Change{{Service: back.Services["web"].RolledBack(why, now)}}},
+		{"errors are ignored", ignored, []api.Change{becomes(ignored, api.UpdateCompleted, "")}},
+	})
+}
+
 // A service keeps the ports of earlier versions as long as their tasks run.
 func TestPastPorts(t *testing.T) {
 	ports := func(target uint16) []api.Port {

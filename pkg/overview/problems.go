@@ -79,6 +79,7 @@ func Problems(c *Cluster) []Problem {
 		at := slices.IndexFunc(c.Found, func(f api.Problem) bool { return f.Kind == api.KindService && f.Name == p.Name })
 		if at >= 0 && (p.Why == "" || p.Cause == CauseService && (s.Spec.OnAddressChange != nil || s.Spec.Job != nil)) { // their features know more
 			p.Why, p.Do = OneLine(c.Found[at].Why), c.Found[at].Do
+			p.Serves = p.Serves && !c.Found[at].FailsClients
 		}
 		if p.Why != "" {
 			problems = append(problems, p)
@@ -151,7 +152,7 @@ func Failed(e api.ClusterEvent) bool {
 	case string(api.TaskFailed), string(api.TaskRejected), string(api.TaskOrphaned), string(api.NodeDown):
 		return true
 	}
-	return e.Kind == api.KindService && (strings.HasPrefix(e.What, "roll") || strings.HasSuffix(e.What, "paused"))
+	return e.Kind == api.KindService && (strings.HasPrefix(e.What, "roll") || strings.HasSuffix(e.What, "paused") || e.What == "warning")
 }
 
 // Changes returns the latest events, at most limit and newest first. It omits tasks that started or

@@ -143,6 +143,7 @@ var rules = map[string]rule{
 	"pkg/feature/backups/work": {ours: []string{"pkg/api", "pkg/restic", "pkg/rpc", "pkg/tree"}},
 	"pkg/feature/frontdoor":    {ours: feature("pkg/acme", "consensus/store"), outside: []string{"github.com/docker/go-units"}},
 	"pkg/feature/imagegc":      {ours: feature(), outside: []string{"github.com/distribution/reference"}},
+	"pkg/feature/judge":        {ours: feature("pkg/overview")},
 	"pkg/feature/notify":       {ours: feature("pkg/feature/notify/news", "pkg/feature/notify/send", "pkg/overview"), outside: []string{"github.com/google/renameio"}},
 	"pkg/feature/notify/news":  {pure: true, ours: []string{"pkg/api", "pkg/doctor", "pkg/overview", "pkg/plain"}},
 	"pkg/feature/notify/send":  {ours: []string{"pkg/api", "pkg/feature/notify/news"}, outside: []string{"github.com/emersion"}},

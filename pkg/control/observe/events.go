@@ -174,6 +174,9 @@ func serviceEvents(before, svc *api.Service, emit func(what, why string)) {
 	if before.InCanary() && svc.Update.Running() && !svc.Update.IsRollback() && !svc.Update.Canary && svc.SpecVersion == before.SpecVersion {
 		emit("promoted", "")
 	}
+	if u := svc.Update; u != nil && u.Verdict != nil && (before.Update == nil || !reflect.DeepEqual(u.Verdict, before.Update.Verdict)) {
+		emit("warning", u.Verdict.Why)
+	}
 	// The start of an update is the event "updated" above; its tasks have events of their own.
 	if u := svc.Update; u != nil && u.State != api.UpdateRunning && (before.Update == nil || u.State != before.Update.State) {
 		what := string(u.State)

@@ -46,6 +46,9 @@ const (
 // sick is a version that never becomes healthy.
 const sick = "sick"
 
+// failing is a version that is healthy, and answers /whoami with the status 500.
+const failing = "failing"
+
 func main() {
 	run := serve
 	if len(os.Args) > 1 {
@@ -239,7 +242,12 @@ func (p *probe) identity(remote string) identity {
 	return identity{Replica: p.replica, Version: p.version, Client: host}
 }
 
-func (p *probe) whoami(w http.ResponseWriter, r *http.Request) { answer(w, p.identity(r.RemoteAddr)) }
+func (p *probe) whoami(w http.ResponseWriter, r *http.Request) {
+	if p.version == failing {
+		w.WriteHeader(http.StatusInternalServerError)
+	}
+	answer(w, p.identity(r.RemoteAddr))
+}
 
 // think answers like whoami after a pause without any packet on the connection.
 func (p *probe) think(w http.ResponseWriter, r *http.Request) {

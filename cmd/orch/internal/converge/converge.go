@@ -81,13 +81,18 @@ func (w *Flags) Await(cmd *cobra.Command, c *cli.Daemon, g Goal) error {
 		out = io.Discard
 	}
 	progress := newProgress(out, start, g.Changed)
-	watch := &stackWatch{Goal: g, now: time.Now, start: start, show: func(status *api.StackStatus) {
+	watch := &stackWatch{Goal: g, now: time.Now, start: start}
+	watch.show = func(status *api.StackStatus) {
 		if longer := w.timeout + g.canaryWait(status); longer > limit && !cmd.Flags().Changed("timeout") {
 			limit = longer
 			timer.Reset(limit - time.Since(start))
 		}
 		progress.show(status)
-	}}
+		if warnings := watch.verdictWarnings(status); len(warnings) > 0 {
+			cli.PrintWarnings(cmd, warnings)
+			progress.screen = nil // continue below the warnings
+		}
+	}
 	err = watch.run(ctx, client)
 	switch {
 	case err == nil:

@@ -37,7 +37,8 @@ type stackWatch struct {
 	start time.Time
 
 	last        *api.StackStatus
-	unplaceable time.Time // since when a task has no suitable node; zero: all have one
+	unplaceable time.Time              // since when a task has no suitable node; zero: all have one
+	warned      map[string]api.Verdict // by service
 }
 
 // run returns nil once the goal is reached, or an error that says why it cannot be reached. When
