@@ -61,8 +61,8 @@ func check(p *change.Plan) error {
 		if err := api.NeedUpgrade(api.Sorted(p.Before().Nodes), api.FeatureCanary); err != nil {
 			return err
 		}
-		if spec := &svc.Spec; spec.Mode.Job() || len(spec.HTTP) == 0 && !spec.Published() && spec.EndpointMode != "" && spec.EndpointMode != api.EndpointVIP {
-			p.Warn("service %s: fail_on_errors has no effect: orch counts only the clients of a service's host names, published ports and virtual IP", spec.Name)
+		if svc.Spec.Mode.Job() {
+			p.Warn("service %s: fail_on_errors has no effect, because a job has no rolling updates", svc.Spec.Name)
 		}
 	}
 	return nil

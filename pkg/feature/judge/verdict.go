@@ -27,10 +27,10 @@ const (
 )
 
 // judged reports whether a service's update may still get a verdict, or a graver one. A rollback gets none, because
-// nothing could follow from it.
+// nothing could follow from it. The same goes for the services that the cluster owns.
 func judged(svc *api.Service) bool {
 	u := svc.Update
-	return u.Running() && !u.IsRollback() && !svc.IsDoor() && (u.Verdict == nil || !u.Verdict.Errors)
+	return u.Running() && !u.IsRollback() && svc.Editable() == nil && (u.Verdict == nil || !u.Verdict.Errors)
 }
 
 // verdicts returns the services whose updates have a new verdict.
