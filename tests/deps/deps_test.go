@@ -97,6 +97,8 @@ var rules = map[string]rule{
 	"pkg/door/feed":      {ours: []string{"pkg/api", "pkg/door/routing", "pkg/rpc"}},
 	"pkg/door/accesslog": {pure: true, ours: []string{"pkg/api"}},
 	"pkg/door/metrics":   {ours: []string{"pkg/api", "pkg/plain"}, outside: []string{"github.com/prometheus/client_golang"}},
+	// The routes of a stack that is rolled back.
+	"pkg/door/pastroutes": {pure: true, ours: []string{"pkg/api", "pkg/find"}},
 	// The front door's connections to tasks.
 	"pkg/door/http1": {outside: []string{"golang.org/x/net/http/httpguts"}},
 
@@ -147,7 +149,7 @@ var rules = map[string]rule{
 	"pkg/feature/notify":       {ours: feature("pkg/feature/notify/news", "pkg/feature/notify/send", "pkg/overview"), outside: []string{"github.com/google/renameio"}},
 	"pkg/feature/notify/news":  {pure: true, ours: []string{"pkg/api", "pkg/doctor", "pkg/overview", "pkg/plain"}},
 	"pkg/feature/notify/send":  {ours: []string{"pkg/api", "pkg/feature/notify/news"}, outside: []string{"github.com/emersion"}},
-	"pkg/feature/releases":     {ours: feature()},
+	"pkg/feature/releases":     {ours: feature("pkg/door/pastroutes")},
 	"pkg/feature/volumes":      {ours: feature(), outside: []string{"github.com/docker/go-units"}},
 	"pkg/feature/webui":        {ours: feature("pkg/ui")},
 

@@ -3,7 +3,7 @@
 //	stored.go    the form of a release in the state
 //	record.go    adds a release to a user's change
 //	outcome.go   the leader's step, which records how a release has ended; copies.go keeps old secrets and configs
-//	rollback.go  turns a release into a deploy; routes.go decides about its routes
+//	rollback.go  turns a release into a deploy
 //	diff.go      compares two releases
 //	images.go    asks the nodes for the images of releases
 package releases

@@ -9,6 +9,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/door/pastroutes"
 	"github.com/orch-dev/orch/pkg/find"
 )
 
@@ -40,11 +41,10 @@ func planRollback(snap *api.Snapshot, req *api.RollBackStackRequest) (*rollback,
 		RollbackTo: b.target.Number, Basis: snap,
 		DeployRequest: &api.DeployRequest{Stack: req.Stack, Message: req.Message, Prune: true, Resolve: api.ResolveNever}, // the pins stay
 	}
-	routes, err := b.routes(h[at:], c.Services)
-	if err != nil {
+	if b.Services, b.warnings, err = pastroutes.Restore(snap, req.Stack, h[at:].newestFirst, c.Services); err != nil {
 		return nil, err
 	}
-	b.addServices(c.Services, routes)
+	b.keepSettings()
 	return b, cmp.Or(b.addNetworks(c.Networks), b.addFiles(c.Files))
 }
 
@@ -74,23 +74,30 @@ func (b *rollback) warn(format string, args ...any) {
 	b.warnings = append(b.warnings, fmt.Sprintf(format, args...))
 }
 
-// addServices adds the release's services, with today's credentials and the scale that a user has set by hand.
-func (b *rollback) addServices(specs []api.ServiceSpec, routes map[string][]api.HTTPRoute) {
-	services := find.Services(b.snap, b.Stack)
-	for _, old := range specs {
-		today := old
-		if at := slices.IndexFunc(services, func(svc *api.Service) bool { return svc.Spec.Name == old.Name }); at >= 0 {
-			svc := services[at]
-			if today = svc.Spec; svc.Deployed != nil && svc.Deployed.Replicas != svc.Spec.Replicas {
-				b.KeepReplicas = append(b.KeepReplicas, old.Name)
-			}
-		} else {
-			for _, other := range services {
-				old.Task.RegistryAuth = change.Credentials(old.Task.RegistryAuth, old.Task.Image, other)
-			}
+// newestFirst yields the services of each release.
+func (h history) newestFirst(yield func([]api.ServiceSpec, error) bool) {
+	for _, s := range slices.Backward(h) {
+		var c content
+		if _, err := s.read(&c); !yield(c.Services, err) {
+			return
 		}
-		today.HTTP = routes[old.Name]
-		b.Services = append(b.Services, today.BackTo(&old))
+	}
+}
+
+// keepSettings keeps a scale that a user has set by hand. A service that comes back gets the credentials that the
+// stack has for its registry.
+func (b *rollback) keepSettings() {
+	services := find.Services(b.snap, b.Stack)
+	for i := range b.Services {
+		spec := &b.Services[i]
+		switch svc := b.snap.ServiceByName(spec.Name); {
+		case svc == nil:
+			for _, other := range services {
+				spec.Task.RegistryAuth = change.Credentials(spec.Task.RegistryAuth, spec.Task.Image, other)
+			}
+		case svc.Deployed != nil && svc.Deployed.Replicas != svc.Spec.Replicas:
+			b.KeepReplicas = append(b.KeepReplicas, spec.Name)
+		}
 	}
 }
 

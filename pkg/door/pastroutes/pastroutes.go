@@ -1,6 +1,9 @@
-package releases
+// Package pastroutes decides which routes a stack has after a rollback to an earlier release. It is a planner.
+package pastroutes
 
 import (
+	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
@@ -47,24 +50,43 @@ func (r *route) below(o route) bool {
 	return (o.Host == r.Host || o.Host == "*."+domain) && strings.HasPrefix(r.Path+"/", o.Path+"/")
 }
 
-// routes returns the routes after a rollback, by service. since begins with the target, whose services are specs.
+// Releases yields the services of a stack's releases, from the newest to the target of the rollback.
+type Releases = iter.Seq2[[]api.ServiceSpec, error]
+
+// Restore returns specs, the services of the target, with their routes after the rollback. They also keep the other
+// parts of today's specs that api.ServiceSpec.BackTo keeps.
 //
 // No route takes its form from the target, which may lack a password that came later. Today's routes stay, and
 // a route that the stack has lost since returns in its last form. The target only says which service gets a route.
-func (b *rollback) routes(since history, specs []api.ServiceSpec) (map[string][]api.HTTPRoute, error) {
+func Restore(snap *api.Snapshot, stack string, since Releases, specs []api.ServiceSpec) (restored []api.ServiceSpec, warnings []string, _ error) {
 	var own, all []route
-	for _, svc := range find.Services(b.snap, "") {
-		if all = append(all, routesOf(svc.Spec)...); svc.Stack == b.Stack {
+	for _, svc := range find.Services(snap, "") {
+		if all = append(all, routesOf(svc.Spec)...); svc.Stack == stack {
 			own = append(own, routesOf(svc.Spec)...)
 		}
 	}
 	wanted := routesOf(specs...)
 	lost, err := lostRoutes(since, wanted, own)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
+	back, warnings := returnable(snap, lost, all)
+	byService := assign(slices.Concat(own, back), wanted, specs)
+	for _, old := range specs {
+		today := old
+		if svc := snap.ServiceByName(old.Name); svc != nil {
+			today = svc.Spec
+		}
+		today.HTTP = byService[old.Name]
+		restored = append(restored, today.BackTo(&old))
+	}
+	return restored, warnings, nil
+}
+
+// assign gives routes to the target's services, whose own routes are wanted.
+func assign(routes, wanted []route, specs []api.ServiceSpec) map[string][]api.HTTPRoute {
 	byService := make(map[string][]api.HTTPRoute)
-	for _, r := range slices.Concat(own, b.returnable(lost, all)) {
+	for _, r := range routes {
 		stays := slices.ContainsFunc(specs, func(s api.ServiceSpec) bool { return s.Name == r.service && s.NoRoutes() == "" })
 		was, heir := r.same(wanted), r.heir(wanted)
 		switch {
@@ -79,22 +101,18 @@ func (b *rollback) routes(since history, specs []api.ServiceSpec) (map[string][]
 		}
 		byService[r.service] = append(byService[r.service], r.HTTPRoute)
 	}
-	return byService, nil
+	return byService
 }
 
 // lostRoutes returns the last form of the wanted routes that the stack does not have today, and of the protected
 // routes that were below them.
-func lostRoutes(since history, wanted, today []route) (lost []route, _ error) {
+func lostRoutes(since Releases, wanted, today []route) (lost []route, _ error) {
 	missing := slices.DeleteFunc(slices.Clone(wanted), func(r route) bool { return r.same(today) != nil })
-	for _, s := range slices.Backward(since) {
-		if len(missing) == 0 {
-			break
+	for specs, err := range since {
+		if err != nil || len(missing) == 0 {
+			return lost, err
 		}
-		var c content
-		if _, err := s.read(&c); err != nil {
-			return nil, err
-		}
-		had, known := routesOf(c.Services...), slices.Concat(today, lost)
+		had, known := routesOf(specs...), slices.Concat(today, lost)
 		found := slices.DeleteFunc(slices.Clone(had), func(r route) bool { return r.same(missing) == nil })
 		for _, r := range had {
 			if r.same(known) == nil && (r.same(missing) != nil || r.Guarded() && r.heir(found) != nil) {
@@ -107,7 +125,7 @@ func lostRoutes(since history, wanted, today []route) (lost []route, _ error) {
 }
 
 // returnable returns the lost routes that fit among today's routes of the cluster, and warns about the others.
-func (b *rollback) returnable(lost, today []route) (routes []route) {
+func returnable(snap *api.Snapshot, lost, today []route) (routes []route, warnings []string) {
 	taken := make(map[api.RouteKey]string)
 	for _, r := range today {
 		for key := range r.Keys() {
@@ -115,17 +133,17 @@ func (b *rollback) returnable(lost, today []route) (routes []route) {
 		}
 	}
 	for _, r := range lost {
-		if why := b.obstacle(r, lost, today, taken); why != "" {
-			b.warn("the route %s%s does not return: %s; to get it back, deploy a compose file that has it", r.Host, r.Path, why)
+		if why := obstacle(snap, r, lost, today, taken); why != "" {
+			warnings = append(warnings, fmt.Sprintf("the route %s%s does not return: %s; to get it back, deploy a compose file that has it", r.Host, r.Path, why))
 		} else {
 			routes = append(routes, r)
 		}
 	}
-	return routes
+	return routes, warnings
 }
 
 // obstacle says why a lost route cannot return; "" if it can.
-func (b *rollback) obstacle(r route, lost, today []route, taken map[api.RouteKey]string) string {
+func obstacle(snap *api.Snapshot, r route, lost, today []route, taken map[api.RouteKey]string) string {
 	for key := range r.Keys() {
 		if service := taken[key]; service != "" {
 			return "service " + service + " has " + key.String()
@@ -136,7 +154,7 @@ func (b *rollback) obstacle(r route, lost, today []route, taken map[api.RouteKey
 	}
 	for _, inner := range lost { // r itself, and the paths that it would serve in place of their routes
 		for _, secret := range []string{inner.Auth, inner.Certificate} {
-			if secret != "" && inner.below(r) && b.snap.FileByName(api.ClassSecret, secret) == nil {
+			if secret != "" && inner.below(r) && snap.FileByName(api.ClassSecret, secret) == nil {
 				return "the secret " + secret + " was removed"
 			}
 		}
