@@ -12,12 +12,15 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/contexts"
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
+	"github.com/orch-dev/orch/pkg/input"
 )
 
 func newContextCommand(c *cli.Daemon) *cobra.Command {
 	return cli.NewGroup("context", "Manage contexts, to use clusters from other machines", `Manage contexts, to use clusters from machines that are not nodes. A context is created from a file
 that orch user add writes on a manager, and stored in ~/.orch. The context `+contexts.Local+` is the daemon
-on this machine. For a single command, choose with --context, `+cli.ContextVariable+` or --host.`,
+on this machine. For a single command, choose with --context, `+cli.ContextVariable+` or --host.
+
+In CI, set `+contexts.Variable+` to the content of the access file instead. Nothing is stored then.`,
 		newContextCreateCommand(), newContextListCommand(c), newContextUseCommand(), newContextShowCommand(c), newContextUpdateCommand(),
 		newContextRemoveCommand())
 }
@@ -45,7 +48,7 @@ func newContextCreateCommand() *cobra.Command {
 			if from == "" {
 				return errors.New("give the file that `orch user add` wrote, for example --from alice.orch")
 			}
-			r, err := contexts.ReadAccess(from)
+			r, err := readAccess(cmd, from)
 			if err != nil {
 				return err
 			}
@@ -53,7 +56,9 @@ func newContextCreateCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			r.Learned = r.Managers
+			if r.Learned == nil {
+				r.Learned = r.Managers
+			}
 			if len(given) > 0 {
 				r.Managers, r.Learned = given, []string{}
 			}
@@ -64,9 +69,20 @@ func newContextCreateCommand() *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&from, "from", "", "access `file` from orch user add")
+	cmd.Flags().StringVar(&from, "from", "", "access `file` from orch user add, - for standard input")
 	cmd.Flags().StringArrayVar(&managers, "manager", nil, "manager's address as seen from here, `HOST[:PORT]`, instead of the addresses in the file")
 	return cmd
+}
+
+func readAccess(cmd *cobra.Command, file string) (*contexts.Access, error) {
+	if file != "-" {
+		return contexts.ReadAccess(file)
+	}
+	data, err := input.Read(cmd.InOrStdin(), "standard input", input.MaxText)
+	if err != nil {
+		return nil, err
+	}
+	return contexts.ParseAccess(data, "standard input")
 }
 
 func newContextUpdateCommand() *cobra.Command {

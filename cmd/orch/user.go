@@ -1,11 +1,14 @@
 package main
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -21,72 +24,105 @@ func newUserCommand(c *cli.Daemon) *cobra.Command {
 	return cli.NewGroup("user", "Manage users and their access from other machines", `Manage users and their access from other machines. orch user add writes a file with the user's
 certificate and key, and orch context create reads it on the user's machine. Anyone with that file
 has the user's rights: keep it like a password.`,
-		newUserAddCommand(c), newUserRenewCommand(c), newUserListCommand(c), newUserRemoveCommand(c))
+		newUserAddCommand(c), newUserRenewCommand(c), newUserUpdateCommand(c), newUserListCommand(c), newUserRemoveCommand(c))
 }
 
+const grantHelp = `A deployer sees and changes only its stacks. A grant allows one thing beyond them:
+
+  path=/srv/shop  path=/etc/localtime:ro  device=/dev/dri  cap=NET_ADMIN  driver=syslog
+  port=25  port=500-599  host=example.com  image=ghcr.io/acme/*  store=offsite
+  network=NAME  volume=NAME  secret=NAME  config=NAME  service=NAME  privileged
+
+A refused deploy names the grants that it needs. privileged is as good as root on the nodes.`
+
 func newUserAddCommand(c *cli.Daemon) *cobra.Command {
-	req, file := &api.AddUserRequest{}, ""
+	f := &accessFlags{}
 	cmd := &cobra.Command{
-		Use:   "add NAME --role admin|viewer",
+		Use:   "add NAME --role admin|deployer|viewer",
 		Short: "Add a user and write their access file",
+		Long:  "Add a user and write their access file.\n\n" + grantHelp,
 		Example: `  orch user add alice --role admin
-  orch context create work --from alice.orch    # on alice's machine`,
+  orch context create work --from alice.orch    # on alice's machine
+  orch user add ci --role deployer --stack shop --grant network=proxy`,
 		Args: cli.ExactArgs(1, "the name of a new user"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req.Name = args[0]
-			return writeAccess(cmd, c, req, file)
+			return f.write(cmd, c, &api.AddUserRequest{Name: args[0]})
 		},
 	}
-	cmd.Flags().StringVar((*string)(&req.Role), "role", string(api.UserViewer), "admin (full access) or viewer (read access, except to secrets)")
-	accessFlag(cmd, &file)
+	cmd.Flags().StringVar(&f.role, "role", string(api.UserViewer), "admin (full access), deployer (some stacks) or viewer (read access, except to secrets)")
+	f.define(cmd)
 	return cmd
 }
 
 func newUserRenewCommand(c *cli.Daemon) *cobra.Command {
-	req, file := &api.AddUserRequest{Renew: true}, ""
+	f := &accessFlags{}
 	cmd := &cobra.Command{
 		Use:   "renew USER",
 		Short: "Write a new access file for a user, and revoke the old one",
-		Args:  cli.ExactArgs(1, "the name of a user"),
+		Long: `Write a new access file for a user, and revoke the old one. A deployer keeps its stacks and grants,
+unless --stack and --grant replace them all.`,
+		Args: cli.ExactArgs(1, "the name of a user"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req.Name = args[0]
-			return writeAccess(cmd, c, req, file)
+			return f.write(cmd, c, &api.AddUserRequest{Name: args[0], Renew: true})
 		},
 	}
-	cmd.Flags().StringVar((*string)(&req.Role), "role", "", "change the role: admin or viewer")
-	accessFlag(cmd, &file)
+	cmd.Flags().StringVar(&f.role, "role", "", "change the role: admin, deployer or viewer")
+	f.define(cmd)
 	return cmd
 }
 
-func accessFlag(cmd *cobra.Command, file *string) {
-	cmd.Flags().StringVarP(file, "output", "o", "", "`file` to write, - for standard output (default NAME.orch)")
+// accessFlags describe a user and the access file.
+type accessFlags struct {
+	role, file               string
+	stacks, grants, managers []string
 }
 
-// writeAccess creates a key, requests a certificate for it, and writes both to a file.
-func writeAccess(cmd *cobra.Command, c *cli.Daemon, req *api.AddUserRequest, file string) error {
-	if file == "" {
-		file = req.Name + ".orch"
+func (f *accessFlags) define(cmd *cobra.Command) {
+	cmd.Flags().StringVarP(&f.file, "output", "o", "", "`file` to write, - for standard output (default NAME.orch)")
+	cmd.Flags().StringSliceVar(&f.stacks, "stack", nil, "`stack` of a deployer; it need not exist yet")
+	cmd.Flags().StringArrayVar(&f.grants, "grant", nil, "what a deployer may use beyond its stacks, `KIND=VALUE`")
+	cmd.Flags().StringArrayVar(&f.managers, "manager", nil, "manager's address as the user sees it, `HOST[:PORT]`, to write into the file")
+}
+
+func scopeOf(stacks, grants []string) api.Scope {
+	scope := api.Scope{Stacks: stacks}
+	for _, g := range grants {
+		scope.Grants = append(scope.Grants, api.Grant(g))
 	}
+	return scope
+}
+
+// write creates a key, requests a certificate for it, and writes both to a file.
+func (f *accessFlags) write(cmd *cobra.Command, c *cli.Daemon, req *api.AddUserRequest) error {
+	file := cmp.Or(f.file, req.Name+".orch")
 	if _, err := os.Stat(file); file != "-" && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("%s exists: remove it, or give another file with --output", file)
 	}
-	key, err := pki.NewKey(rand.Reader)
+	if req.Role = api.UserRole(f.role); len(f.stacks)+len(f.grants) > 0 {
+		if req.Role != api.UserDeployer { // an older leader would ignore the limits
+			return errors.New("only a deployer has stacks and grants: give --role deployer")
+		}
+		req.Scope = new(scopeOf(f.stacks, f.grants))
+	}
+	managers, err := contexts.ParseManagers(f.managers)
 	if err != nil {
 		return err
 	}
-	if req.Request, err = pki.Request(key); err != nil {
-		return err
-	}
-	access, err := cli.Call(cmd, c, api.CallAddUser, req)
+	access, err := requestAccess(cmd, c, req)
 	if err != nil {
 		return err
 	}
-	data, err := json.MarshalIndent(contexts.Access{UserAccess: *access, Key: key}, "", "  ")
+	if len(managers) > 0 {
+		access.Managers, access.Learned = managers, []string{}
+	}
+	data, err := json.MarshalIndent(access, "", "  ")
 	if err != nil {
 		return err
 	}
+	ends := fmt.Sprintf("The file expires on %s. A stored context renews itself while it is in use, but a CI variable does not.", humanize.Minute(access.Expires()))
 	out := cmd.OutOrStdout()
 	if file == "-" {
+		fmt.Fprintln(cmd.ErrOrStderr(), ends)
 		_, err := fmt.Fprintln(out, string(data))
 		return err
 	}
@@ -95,16 +131,70 @@ func writeAccess(cmd *cobra.Command, c *cli.Daemon, req *api.AddUserRequest, fil
 	}
 	fmt.Fprintf(out, "User %s has the role %s. The access file is %s.\n", access.User.Name, access.User.Role, file)
 	fmt.Fprintf(out, "On the user's machine, run `orch context create NAME --from %s`, then remove the file.\n", file)
+	fmt.Fprintf(out, "In CI, put its content into the variable %s.\n%s\n", contexts.Variable, ends)
 	return nil
 }
 
+func requestAccess(cmd *cobra.Command, c *cli.Daemon, req *api.AddUserRequest) (*contexts.Access, error) {
+	key, err := pki.NewKey(rand.Reader)
+	if err != nil {
+		return nil, err
+	}
+	if req.Request, err = pki.Request(key); err != nil {
+		return nil, err
+	}
+	access, err := cli.Call(cmd, c, api.CallAddUser, req)
+	if err != nil {
+		return nil, err
+	}
+	cli.PrintWarnings(cmd, access.Warnings)
+	access.Warnings = nil
+	return &contexts.Access{UserAccess: *access, Key: key}, nil
+}
+
+func newUserUpdateCommand(c *cli.Daemon) *cobra.Command {
+	var addStacks, removeStacks, addGrants, removeGrants []string
+	cmd := &cobra.Command{
+		Use:   "update USER",
+		Short: "Change the stacks and grants of a deployer",
+		Long: `Change the stacks and grants of a deployer. The change applies at once, and the access file stays
+valid. Running services stay as they are.
+
+` + grantHelp,
+		Example: "  orch user update ci --stack-add blog --grant-add secret=smtp_password",
+		Args:    cli.ExactArgs(1, "the name of a deployer"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(addStacks)+len(removeStacks)+len(addGrants)+len(removeGrants) == 0 {
+				return errors.New("nothing to change: give --stack-add, --stack-rm, --grant-add or --grant-rm")
+			}
+			req := &api.UpdateUserRequest{Name: args[0], Add: scopeOf(addStacks, addGrants), Remove: scopeOf(removeStacks, removeGrants)}
+			user, err := cli.Call(cmd, c, api.CallUpdateUser, req)
+			if err == nil {
+				fmt.Fprintln(cmd.OutOrStdout(), user.Name)
+			}
+			return err
+		},
+	}
+	cmd.Flags().StringSliceVar(&addStacks, "stack-add", nil, "add a `stack`")
+	cmd.Flags().StringSliceVar(&removeStacks, "stack-rm", nil, "remove a `stack`")
+	cmd.Flags().StringArrayVar(&addGrants, "grant-add", nil, "add a grant, `KIND=VALUE`")
+	cmd.Flags().StringArrayVar(&removeGrants, "grant-rm", nil, "remove a grant, `KIND=VALUE`")
+	return cmd
+}
+
 func newUserListCommand(c *cli.Daemon) *cobra.Command {
+	scope := func(u *api.User) *api.Scope { return cmp.Or(u.Scope, &api.Scope{}) }
 	return table.NewListCommand("ls", "List users", cli.NoArgs, func(*table.Flags) table.Table[api.User] {
 		return table.Table[api.User]{
 			Columns: []table.Column[api.User]{
 				{Heading: "NAME", Value: func(u *api.User) any { return u.Name }},
 				{Heading: "ROLE", Value: func(u *api.User) any { return string(u.Role) }},
 				{Heading: "AGE", Value: func(u *api.User) any { return humanize.Age(u.CreatedAt) }},
+				{Heading: "EXPIRES", Value: func(u *api.User) any { return accessEnd(u, time.Now()) }},
+				{Heading: "STACKS", Value: func(u *api.User) any { return strings.Join(scope(u).Stacks, ", ") }},
+				{Heading: "GRANTS", Value: func(u *api.User) any {
+					return strings.Join(linesOf(scope(u).Grants, func(g api.Grant) string { return string(g) }), ", ")
+				}},
 			},
 			ID: func(u *api.User) string { return u.Name },
 		}
@@ -112,6 +202,21 @@ func newUserListCommand(c *cli.Daemon) *cobra.Command {
 		res, err := cli.Call(cmd, c, api.CallUsers, &api.Empty{})
 		return res.Users, err
 	})
+}
+
+// accessEnd says when a user's access file ends, and a context that has renewed itself.
+func accessEnd(u *api.User, now time.Time) string {
+	text := humanize.Minute(u.Expires)
+	switch {
+	case u.Expires.IsZero():
+		text = "unknown"
+	case u.Expires.Before(now):
+		text = "expired " + text
+	}
+	if u.RenewedUntil.After(now) {
+		text += " (context: " + humanize.Minute(u.RenewedUntil) + ")"
+	}
+	return text
 }
 
 func newUserRemoveCommand(c *cli.Daemon) *cobra.Command {

@@ -103,6 +103,8 @@ type RunTaskRequest struct {
 	Service string  `json:"service"`
 	Run     Run     `json:"run"`
 	Session Session `json:"session"`
+	// User is set if a user has asked. The leader applies the limits of a deployer.
+	User NodeID `json:"user,omitempty"`
 }
 
 // OpenedRun answers a RunTaskRequest: the service that has only this task.

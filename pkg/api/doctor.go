@@ -71,6 +71,8 @@ type NodeFacts struct {
 	HostNames []HostNameFacts `json:"hostNames,omitempty"`
 	// HasStores is added in the same way: the cluster has a store for backups.
 	HasStores bool `json:"hasStores,omitempty"`
+	// Users are added in the same way, if the end of their access is known.
+	Users []AccessFacts `json:"users,omitempty"`
 }
 
 // ProgramFacts describe the programs that back up and move volumes.

@@ -41,6 +41,8 @@ func (c *Change) Format() Format {
 		return FormatRecords
 	case svc != nil && (svc.Spec.HasHooks() || svc.Previous.HasHooks() || svc.Deployed.HasHooks()), c.Task != nil && c.Task.Spec.Hooks != nil:
 		return FormatRecords
+	case c.Cluster.hasDeployers(): // an older manager would take them for viewers, and drop their scopes
+		return FormatRecords
 	case svc != nil && svc.hasAccessRules():
 		return FormatAccess
 	case svc != nil && (routed(&svc.Spec) || routed(svc.Previous) || routed(svc.Deployed)),
@@ -109,6 +111,9 @@ func FormatWarning(snap *Snapshot, changes []Change) string {
 	}
 	if format == FormatRecords && slices.ContainsFunc(changes, func(c Change) bool { return c.Service != nil && c.Service.Spec.HasHooks() }) {
 		content = featureNames[FeatureHooks]
+	}
+	if slices.ContainsFunc(changes, func(c Change) bool { return c.Cluster.hasDeployers() }) {
+		content = "deployers"
 	}
 	return fmt.Sprintf("%s need format %d of the cluster's state: versions of orch older than %s can no longer read the state, "+
 		"even if you undo this change. To go back to such a version, you need a backup from before this change",

@@ -110,6 +110,7 @@ var (
 
 	CallUsers      = unary[Empty, UserList]("/orch.cluster/Users", AccessAdmin, ByLeader, Reads)
 	CallAddUser    = unary[AddUserRequest, UserAccess]("/orch.cluster/AddUser", AccessAdmin, ByLeader, Writes)
+	CallUpdateUser = unary[UpdateUserRequest, User]("/orch.cluster/UpdateUser", AccessAdmin, ByLeader, Writes)
 	CallRemoveUser = unary[RemoveUserRequest, Empty]("/orch.cluster/RemoveUser", AccessAdmin, ByLeader, Writes)
 
 	// Sessions of the web page. Workers get no link.

@@ -20,6 +20,12 @@ type User struct {
 	Role      UserRole  `json:"role"`
 	CreatedAt time.Time `json:"createdAt"`
 	Issuer    string    `json:"issuer"` // ID of the authority that signed the certificate
+	// Scope is nil unless the user is a deployer.
+	Scope *Scope `json:"scope,omitempty"`
+	// Expires is the end of the access file, and RenewedUntil that of a certificate with which a context has
+	// replaced it. Version 0.2 records neither.
+	Expires      time.Time `json:"expires,omitzero"`
+	RenewedUntil time.Time `json:"renewedUntil,omitzero"`
 }
 
 // UserRole determines a user's permissions.
@@ -28,6 +34,8 @@ type UserRole string
 const (
 	UserAdmin  UserRole = "admin"  // everything that a manager's local socket allows
 	UserViewer UserRole = "viewer" // read everything but secrets
+	// UserDeployer may read and change only what User.Scope has.
+	UserDeployer UserRole = "deployer"
 )
 
 // User returns the user with this ID, or nil.
@@ -50,6 +58,7 @@ type AddUserRequest struct {
 	Role    UserRole `json:"role"`            // empty with Renew: unchanged
 	Request []byte   `json:"request"`         // for the certificate: PKCS #10
 	Renew   bool     `json:"renew,omitempty"` // replace and revoke the user's certificate
+	Scope   *Scope   `json:"scope,omitempty"` // of a deployer; nil with Renew: unchanged
 }
 
 // RemoveUserRequest removes a user and revokes the certificate.
@@ -63,4 +72,18 @@ type UserAccess struct {
 	User        User        `json:"user"`
 	Certificate Certificate `json:"certificate"`
 	Managers    []string    `json:"managers"` // API addresses
+	Warnings    []string    `json:"warnings,omitempty"`
+}
+
+// AccessWarning is how long before the end of an access file orch warns.
+const AccessWarning = 14 * 24 * time.Hour
+
+// AccessFacts describe when a user's access ends.
+type AccessFacts struct {
+	User string    `json:"user"`
+	Ends time.Time `json:"ends"` // of the access file
+	// Left is negative after the end.
+	Left time.Duration `json:"left"`
+	// Renewed: a context has a newer certificate, which is still valid.
+	Renewed bool `json:"renewed,omitempty"`
 }

@@ -33,6 +33,10 @@ func (s *Server) authorize(caller rpc.Caller, procedure string) error {
 	case caller.Local, access == api.AccessAnyone:
 		return nil
 	case caller.Role == api.RoleUser:
+		if user := snap.Cluster.User(caller.Node); user != nil && user.Role == api.UserDeployer {
+			_, err := s.Features.Limits(s.Manager, user, procedure)
+			return err
+		}
 		return feature.AuthorizeUser(snap.Cluster, caller.Node, access)
 	case node == nil && procedure != api.CallDepart.Path: // Depart tells a removed node that it has left
 		return feature.NotMember(caller.Node)
@@ -48,15 +52,22 @@ func (s *Server) AuthorizeUser(id api.NodeID, procedure string) error {
 	return s.authorize(rpc.Caller{Identity: pki.Identity{Role: api.RoleUser, Node: id}}, procedure)
 }
 
-// whileAllowed cancels a user's request as soon as the user loses access.
+// whileAllowed cancels a user's request as soon as the user loses access, or a part of it.
 func (s *Server) whileAllowed(r *http.Request) (*http.Request, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(r.Context())
 	id := rpc.CallerOf(ctx).Node
+	scope := func() *api.Scope {
+		if user := s.Replica.LastKnown().Cluster.User(id); user != nil {
+			return user.Scope
+		}
+		return nil
+	}
+	first := scope()
 	go func() {
 		defer cancel()
 		for {
 			changed := s.Replica.Changed()
-			if s.AuthorizeUser(id, r.URL.Path) != nil {
+			if s.AuthorizeUser(id, r.URL.Path) != nil || !scope().Includes(first) {
 				return
 			}
 			select {

@@ -191,7 +191,12 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request) {
 		}
 		allowed, cancel := s.whileAllowed(r)
 		defer cancel()
-		r = allowed
+		ctx, err := feature.Confine(allowed.Context(), s.Manager, caller.Node, r.URL.Path)
+		if err != nil {
+			rpc.WriteError(w, r, err)
+			return
+		}
+		r = allowed.WithContext(ctx)
 	}
 	s.mux.ServeHTTP(w, r)
 }

@@ -42,6 +42,39 @@ func may(t *testing.T, c *rpc.Client, procedure string) bool {
 	return api.CodeOf(err) != api.CodeDenied || err == nil
 }
 
+func TestDeployerAccount(t *testing.T) {
+	s, scope := newSite(t), &api.Scope{Stacks: []string{"shop"}}
+	add := api.AddUserRequest{Name: "ci", Role: api.UserDeployer, Scope: scope}
+	if _, err := s.addUser(t, add); err == nil || !strings.Contains(err.Error(), "upgrade first first") {
+		t.Fatalf("with a manager of version 0.2: %v", err)
+	}
+	self := *s.Replica.Snapshot().Nodes[s.Node]
+	self.Info = self.Info.WithFeatures()
+	must(s.Replica.Commit(deadline(t), []api.Change{{Node: &self}}))
+	for _, wrong := range []api.AddUserRequest{
+		{Role: api.UserAdmin, Scope: scope}, {Role: api.UserDeployer},
+		{Role: api.UserDeployer, Scope: &api.Scope{Stacks: scope.Stacks, Grants: []api.Grant{"path=/srv/*"}}},
+	} {
+		wrong.Name = "ci"
+		if _, err := s.addUser(t, wrong); err == nil || api.CodeOf(err) != api.CodeInvalid {
+			t.Errorf("%+v: %v", wrong, err)
+		}
+	}
+	if ci := must(s.addUser(t, add)); len(ci.Warnings) != 1 || s.Replica.Snapshot().Format() != api.FormatRecords {
+		t.Errorf("format %d, warnings %q", s.Replica.Snapshot().Format(), ci.Warnings)
+	}
+	must(s.Members.UpdateUser(deadline(t), &api.UpdateUserRequest{Name: "ci", Add: api.Scope{Stacks: []string{"blog"}, Grants: []api.Grant{"port=25"}}, Remove: *scope}))
+	ci := must(s.addUser(t, api.AddUserRequest{Name: "ci", Renew: true}))
+	if diff := cmp.Diff(&api.Scope{Stacks: []string{"blog"}, Grants: []api.Grant{"port=25"}}, ci.User.Scope); diff != "" {
+		t.Errorf("the scope after an update and a renewal:\n%s", diff)
+	}
+	for procedure, want := range map[string]bool{api.ProcStacks: true, api.ProcNodes: false, api.ProcAddUser: false, api.CallUILink.Path: false} {
+		if got := may(t, s.client(ci).Client, procedure); got != want {
+			t.Errorf("%s: %v, want %v", procedure, got, want)
+		}
+	}
+}
+
 // Calls every procedure of a manager with each kind of certificate.
 func TestAccess(t *testing.T) {
 	s := newSite(t)

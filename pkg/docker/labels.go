@@ -65,6 +65,9 @@ func (c *Config) volumeLabels(t *api.Task, m *api.Mount) map[string]string {
 	l[LabelCluster] = c.ClusterID
 	l[LabelNode] = string(c.Node)
 	l[LabelStack] = t.Stack
+	if t.Spec.Attended != nil {
+		l[LabelStack] = t.Spec.Attended.Stack
+	}
 	l[LabelVolume] = m.Source
 	return l
 }

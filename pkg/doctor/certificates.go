@@ -81,3 +81,24 @@ func orderedCertificate(h api.HostNameFacts) []Finding {
 	}
 	return nil
 }
+
+// accessFiles warns about access files that end. A stored context renews itself, but a file in a CI variable does not.
+func accessFiles(users []api.AccessFacts) (out []Finding) {
+	var first *api.AccessFacts
+	for _, u := range users {
+		do := fmt.Sprintf("`orch user renew %s` writes a new file; `orch user rm %[1]s` if the user is not needed", u.User)
+		switch at := ends(&api.Validity{Ends: u.Ends}); {
+		case u.Left < 0 && u.Renewed:
+		case u.Left < 0:
+			out = append(out, bad(Warn, do, "the access of user %s expired on %s", u.User, at))
+		case u.Left < api.AccessWarning:
+			out = append(out, bad(Warn, do, "the access file of user %s expires on %s; only a stored context that is in use renews itself", u.User, at))
+		case first == nil || u.Left < first.Left:
+			first = &u
+		}
+	}
+	if first != nil {
+		out = append(out, ok("the access file of user %s is valid until %s", first.User, ends(&api.Validity{Ends: first.Ends})))
+	}
+	return out
+}

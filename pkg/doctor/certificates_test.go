@@ -44,3 +44,23 @@ func TestHostNames(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
+
+func TestAccessFiles(t *testing.T) {
+	const day = 24 * time.Hour
+	end := time.Date(2027, 3, 1, 12, 0, 0, 0, time.UTC)
+	var got []string
+	for _, f := range accessFiles([]api.AccessFacts{
+		{User: "ada", Ends: end, Left: -day, Renewed: true}, {User: "old", Ends: end, Left: -day},
+		{User: "ci", Ends: end, Left: day, Renewed: true}, {User: "new", Ends: end, Left: 80 * day},
+	}) {
+		got = append(got, string(f.Level)+": "+f.Found)
+	}
+	want := []string{
+		"warn: the access of user old expired on 2027-03-01 at 12:00 UTC",
+		"warn: the access file of user ci expires on 2027-03-01 at 12:00 UTC; only a stored context that is in use renews itself",
+		"ok: the access file of user new is valid until 2027-03-01 at 12:00 UTC",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Error(diff)
+	}
+}

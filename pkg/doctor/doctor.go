@@ -43,6 +43,7 @@ const (
 	seeNoAnswer = onCall + "clients-get-no-answer"
 	seeOneNode  = onCall + "traffic-fails-on-one-node"
 	seeTimeouts = onCall + "some-requests-time-out"
+	seeAccess   = onCall + "a-users-access-ends-or-is-refused"
 	seeHostName = onCall + "a-host-name-has-no-valid-certificate"
 	seeDown     = onCall + "a-node-is-down"
 	seeEngine   = onCall + "the-docker-engine-does-not-answer"
@@ -120,6 +121,7 @@ func Judge(answers *api.Answers[api.NodeFacts]) []Finding {
 		silent[a.Node] = a.Answer == nil || a.Answer.Refused != ""
 	}
 	var hosts []api.HostNameFacts
+	var users []api.AccessFacts
 	calm := calmPorts(answers)
 	hasStores := slices.ContainsFunc(answers.Nodes, func(a api.Answer[api.NodeFacts]) bool { return a.Answer != nil && a.Answer.HasStores })
 	for _, a := range answers.Nodes {
@@ -127,7 +129,7 @@ func Judge(answers *api.Answers[api.NodeFacts]) []Finding {
 			add(a.Hostname, "node", seeDown, unanswered(a.Hostname, a.Error))
 			continue
 		}
-		hosts = append(hosts, a.Answer.HostNames...)
+		hosts, users = append(hosts, a.Answer.HostNames...), append(users, a.Answer.Users...)
 		n := &node{NodeFacts: *a.Answer, name: a.Hostname, calm: calm, hasStores: hasStores}
 		// A silent node has a finding of its own. If its API still accepts connections, the network
 		// is fine, and its silent data plane is no further problem.
@@ -137,6 +139,7 @@ func Judge(answers *api.Answers[api.NodeFacts]) []Finding {
 		}
 	}
 	add(Cluster, "host names", seeHostName, hostNames(hosts)...)
+	add(Cluster, "users", seeAccess, accessFiles(users)...)
 	return findings
 }
 

@@ -7,12 +7,15 @@ import (
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
-// AuthorizeUser checks whether a user may call procedures with that access.
+// AuthorizeUser checks whether a user may call procedures with that access. It refuses deployers: List.Limits
+// decides for them.
 func AuthorizeUser(cluster *api.Cluster, id api.NodeID, access api.Access) error {
 	user := cluster.User(id)
 	switch {
 	case user == nil:
 		return RemovedUser()
+	case user.Role != api.UserAdmin && user.Role != api.UserViewer:
+		return api.Errorf(api.CodeDenied, "user %s is a %s, and may not do this: ask an admin", user.Name, user.Role)
 	case access == api.AccessViewer, access == api.AccessKnown, access == api.AccessAdmin && user.Role == api.UserAdmin:
 		return nil
 	case access == api.AccessAdmin:

@@ -33,6 +33,8 @@ type Feature struct {
 	Preflight func(ctx context.Context, m *Manager, req *api.DeployRequest) error
 	// Configure returns the feature's part of `orch cluster update`. It may ask the nodes first.
 	Configure func(ctx context.Context, m *Manager, req *api.UpdateClusterRequest) (Setting, error)
+	// Limit returns the limits of a deployer's call, or refuses the procedure. Only one feature has it.
+	Limit func(m *Manager, user *api.User, procedure string) (Limits, error)
 
 	// Problems returns what is broken, for `orch top`, `orch doctor` and the web UI. A service shows only one
 	// problem: the core's, or else the first of the features.

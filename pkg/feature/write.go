@@ -26,6 +26,11 @@ func (m *Manager) Commit(ctx context.Context, edit change.Edit) (plan *change.Pl
 		if plan, err = change.Make(m.input(snap, api.AuthorOf(ctx)), edit); err != nil {
 			return nil, err
 		}
+		if limits := LimitsOf(ctx); limits != nil {
+			if err := limits.Judge(plan); err != nil {
+				return nil, err
+			}
+		}
 		return plan.Changes, nil
 	})
 	return plan, index, err

@@ -11,6 +11,7 @@ import (
 	"github.com/orch-dev/orch/pkg/feature/addresses"
 	"github.com/orch-dev/orch/pkg/feature/addresshooks"
 	"github.com/orch-dev/orch/pkg/feature/backups"
+	"github.com/orch-dev/orch/pkg/feature/deployers"
 	"github.com/orch-dev/orch/pkg/feature/frontdoor"
 	"github.com/orch-dev/orch/pkg/feature/imagegc"
 	"github.com/orch-dev/orch/pkg/feature/jobs"
@@ -25,6 +26,7 @@ import (
 // listFeatures returns all features of orch, each with what it needs from this node. A new one is added here.
 func (m *member) listFeatures() feature.List {
 	return feature.List{
+		deployers.New(),
 		volumes.New(volumes.Config{Engine: m.engine, View: m.view, Changed: m.agent.Changed, Log: m.log}),
 		backups.New(backups.Config{
 			Hostname: m.Hostname, Engine: m.engine, Peers: m.peers, View: m.view, Log: m.log.With("part", "backups"),

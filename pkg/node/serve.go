@@ -10,6 +10,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/agent"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/netdev"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
@@ -123,7 +124,25 @@ func (n *node) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		rpc.WriteError(w, r, err)
 		return
 	}
-	n.mux.ServeHTTP(w, r)
+	ctx, err := n.confine(r.Context(), r.URL.Path)
+	if err != nil {
+		rpc.WriteError(w, r, err)
+		return
+	}
+	n.mux.ServeHTTP(w, r.WithContext(ctx))
+}
+
+// confine adds a deployer's limits to a call that this node answers. control.Server does that for the others.
+func (n *node) confine(ctx context.Context, procedure string) (context.Context, error) {
+	caller := rpc.CallerOf(ctx)
+	if caller.Role != api.RoleUser || api.Procedures[procedure].By != api.ByNode {
+		return ctx, nil
+	}
+	g, err := n.manager()
+	if err != nil {
+		return nil, err
+	}
+	return feature.Confine(ctx, g.control.Manager, caller.Node, procedure)
 }
 
 // mayCall returns an error if a caller may not call one of the procedures that every node answers.

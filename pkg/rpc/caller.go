@@ -31,9 +31,9 @@ func CallerOf(ctx context.Context) Caller {
 	return caller
 }
 
-// WithCaller sets the caller for procedures called within this process.
+// WithCaller sets the caller for procedures called within this process. It drops the previous caller's guard.
 func WithCaller(ctx context.Context, c Caller) context.Context {
-	return context.WithValue(ctx, callerKey{}, c)
+	return context.WithValue(WithGuard(ctx, nil), callerKey{}, c)
 }
 
 func withCaller(r *http.Request, c Caller) *http.Request {

@@ -75,10 +75,15 @@ func (m *Mux) ServeHTTP(w http.ResponseWriter, r *http.Request) { m.http.ServeHT
 func Handle[Req, Res any](m *Mux, procedure string, fn func(context.Context, *Req) (*Res, error)) {
 	m.handle(procedure, connect.NewUnaryHandler(procedure,
 		func(ctx context.Context, req *connect.Request[Req]) (*connect.Response[Res], error) {
+			guard := GuardOf(ctx)
+			if err := guard.Request(ctx, req.Msg); err != nil {
+				return nil, toWire(err)
+			}
 			res, err := fn(ctx, req.Msg)
 			if err != nil {
 				return nil, toWire(err)
 			}
+			guard.Response(res)
 			return connect.NewResponse(res), nil
 		}, options()...))
 }
@@ -96,7 +101,12 @@ func HandleStreamWithin[Req, Res any](m *Mux, procedure string, within time.Dura
 		control := http.NewResponseController(w)
 		connect.NewServerStreamHandler(procedure,
 			func(ctx context.Context, req *connect.Request[Req], stream *connect.ServerStream[Res]) error {
+				guard := GuardOf(ctx)
+				if err := guard.Request(ctx, req.Msg); err != nil {
+					return toWire(err)
+				}
 				return toWire(fn(ctx, req.Msg, func(message *Res) error {
+					guard.Response(message)
 					if within == 0 {
 						return stream.Send(message)
 					}

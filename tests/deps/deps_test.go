@@ -143,6 +143,7 @@ var rules = map[string]rule{
 	"pkg/feature/jobs":         {ours: feature("pkg/cron", "pkg/overview")},
 	"pkg/feature/backups":      {ours: feature("pkg/feature/backups/work", "pkg/backup", "pkg/overview", "pkg/restic", "pkg/seal")},
 	"pkg/feature/backups/work": {ours: []string{"pkg/api", "pkg/restic", "pkg/rpc", "pkg/tree"}},
+	"pkg/feature/deployers":    {ours: feature(), outside: []string{"github.com/distribution/reference"}},
 	"pkg/feature/frontdoor":    {ours: feature("pkg/acme", "consensus/store"), outside: []string{"github.com/docker/go-units"}},
 	"pkg/feature/imagegc":      {ours: feature(), outside: []string{"github.com/distribution/reference"}},
 	"pkg/feature/judge":        {ours: feature("pkg/overview")},

@@ -22,8 +22,12 @@ const (
 
 // attachRun runs a new task for a user, and removes it.
 func (s *Server) attachRun(ctx context.Context, req *api.AttachRequest, session api.Session, user *rpc.Duplex) error {
+	run := &api.RunTaskRequest{Service: req.Task, Run: *req.Run, Session: session}
+	if caller := rpc.CallerOf(ctx); caller.Role == api.RoleUser {
+		run.User = caller.Node
+	}
 	own := rpc.WithRead(rpc.WithCaller(ctx, rpc.Caller{Local: true}), api.ReadLeased)
-	opened, err := rpc.Do(own, s.self, api.CallRunTask, &api.RunTaskRequest{Service: req.Task, Run: *req.Run, Session: session})
+	opened, err := rpc.Do(own, s.self, api.CallRunTask, run)
 	if err != nil {
 		return oldLeader(err, session.What)
 	}

@@ -63,6 +63,7 @@ type lookupKey struct {
 	id       string // if the caller names the content
 	rule     imageRule
 	deployed api.ImagePin // of the service, if it has an image of this name
+	notLocal string       // why the caller may not use the nodes' images of this name; empty: it may
 }
 
 // imageLookup is the search for one image, and its result.
@@ -126,7 +127,7 @@ func (l *imageLookup) take(from imageSource) bool {
 	case fromNodes:
 		node = l.best(func(*imageAnswer) bool { return true })
 	}
-	if node != nil {
+	if node != nil && l.notLocal == "" {
 		pin = node.pin()
 		if l.rule == ruleNever {
 			pin.Digest, pin.Platform = "", node.status.Platform // nobody may pull it
@@ -247,6 +248,13 @@ func (l *imageLookup) same(a, b api.ImagePin) bool {
 
 // fail says why no source has the image.
 func (l *imageLookup) fail() {
+	if l.notLocal != "" {
+		l.problem = l.notLocal
+		if l.asked != nil {
+			l.problem = fmt.Sprintf("image %s: no node can pull it (%s)\n%s", l.image, reasons(l.asked), l.notLocal)
+		}
+		return
+	}
 	if l.rule == ruleNever {
 		l.problem = fmt.Sprintf("image %s: no node has it, and its pull_policy is never: build or pull it on a manager first", l.image)
 		return

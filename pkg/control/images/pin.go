@@ -10,6 +10,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/find"
 )
 
@@ -21,9 +22,14 @@ type Pinned struct {
 }
 
 // pinServices is Pin without regard to pre_start.
-func (s *Server) pinServices(ctx context.Context, req *api.DeployRequest) (res Pinned, err error) {
+func (s *Server) pinServices(ctx context.Context, req *api.DeployRequest) (Pinned, error) {
 	snap, beside, lookups := s.Replica.Snapshot(), s.BesideCaller(ctx), make(map[lookupKey]*imageLookup)
 	of := make([]*imageLookup, len(req.Services)) // nil: the service keeps the pin that it has
+	limits, users := feature.LimitsOf(ctx), snap.Services
+	if limits != nil { // a deployer gets no pin of another stack
+		users = maps.Clone(users)
+		maps.DeleteFunc(users, func(_ api.ServiceID, svc *api.Service) bool { return svc.Stack == "" || svc.Stack != req.Stack })
+	}
 	var wg sync.WaitGroup
 	for i := range req.Services {
 		spec := &req.Services[i]
@@ -39,12 +45,18 @@ func (s *Server) pinServices(ctx context.Context, req *api.DeployRequest) (res P
 				continue
 			}
 		}
+		if limits != nil && key.id == "" {
+			key.notLocal = refusal(limits.LocalImage(key.image))
+		}
 		if key.rule == ruleNone {
-			continue
+			if key.notLocal == "" || spec.Task.Pin.Digest != "" {
+				continue
+			}
+			key.rule = ruleNew // the nodes would use their own images
 		}
 		l := lookups[key]
 		if l == nil {
-			l = &imageLookup{lookupKey: key, beside: beside, inUse: pinInUse(snap, key.image), auth: change.Credentials(spec.Task.RegistryAuth, key.image, old)}
+			l = &imageLookup{lookupKey: key, beside: beside, inUse: pinInUse(users, key.image), auth: change.Credentials(spec.Task.RegistryAuth, key.image, old)}
 			if key.deployed != (api.ImagePin{}) {
 				l.since = old.UpdatedAt
 			}
@@ -56,6 +68,11 @@ func (s *Server) pinServices(ctx context.Context, req *api.DeployRequest) (res P
 		wg.Go(func() { s.lookUp(ctx, l) })
 	}
 	wg.Wait()
+	return results(req, lookups, of)
+}
+
+// results stores the pins in the request. of has the lookup of each service.
+func results(req *api.DeployRequest, lookups map[lookupKey]*imageLookup, of []*imageLookup) (res Pinned, _ error) {
 	var problems []string
 	for _, l := range lookups {
 		if l.problem != "" {
@@ -80,10 +97,17 @@ func (s *Server) pinServices(ctx context.Context, req *api.DeployRequest) (res P
 	return res, api.Refuse(api.CodeInvalid, slices.Compact(problems))
 }
 
+func refusal(err error) string {
+	if err == nil {
+		return ""
+	}
+	return err.Error()
+}
+
 // pinInUse returns the newest pin of any service with an image, the zero pin if there is none.
-func pinInUse(snap *api.Snapshot, image string) (pin api.ImagePin) {
+func pinInUse(services map[api.ServiceID]*api.Service, image string) (pin api.ImagePin) {
 	newest := api.Index(0)
-	for _, svc := range snap.Services {
+	for _, svc := range services {
 		if svc.Spec.Task.Image == image && svc.Spec.Task.Pin != (api.ImagePin{}) && svc.SpecVersion >= newest {
 			pin, newest = svc.Spec.Task.Pin, svc.SpecVersion
 		}

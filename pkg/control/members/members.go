@@ -34,6 +34,7 @@ func (s *Server) Serve(mux *rpc.Mux) {
 	rpc.Serve(mux, api.CallRemoveNode, s.RemoveNode)
 	rpc.Serve(mux, api.CallUsers, s.Users)
 	rpc.Serve(mux, api.CallAddUser, s.AddUser)
+	rpc.Serve(mux, api.CallUpdateUser, s.UpdateUser)
 	rpc.Serve(mux, api.CallRemoveUser, s.RemoveUser)
 	rpc.Serve(mux, api.CallJoinTokens, s.JoinTokens)
 	rpc.Serve(mux, api.CallRotateToken, s.RotateToken)

@@ -3,7 +3,10 @@ package members
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
+	"fmt"
 	"slices"
+	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/feature"
@@ -25,22 +28,41 @@ func (s *Server) AddUser(ctx context.Context, req *api.AddUserRequest) (*api.Use
 		return nil, err
 	}
 	snap := s.Replica.Snapshot()
-	user := api.User{ID: api.NodeID(s.NewID()), Name: req.Name, Role: req.Role, CreatedAt: s.Now(), Issuer: snap.Cluster.Issuer().ID()}
+	user := api.User{ID: api.NodeID(s.NewID()), Name: req.Name, Role: req.Role, Scope: req.Scope, CreatedAt: s.Now(), Issuer: snap.Cluster.Issuer().ID()}
 	if _, err := withUser(snap.Cluster.Users, &user, req.Renew); err != nil {
 		return nil, err
 	}
-	certificate, err := s.Certify(ctx, snap, req.Request, api.RoleUser, user.ID)
+	certificate, ends, err := s.certifyUser(ctx, snap, req.Request, user.ID)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.ChangeCluster(ctx, func(_ *api.Snapshot, next *api.Cluster) (err error) {
-		next.Users, err = withUser(next.Users, &user, req.Renew)
-		return err
+	user.Expires = ends
+	var warnings []string
+	if err := s.ChangeCluster(ctx, func(snap *api.Snapshot, next *api.Cluster) (err error) {
+		user.Role, user.Scope = req.Role, req.Scope // a renewal keeps those of the newest state
+		if next.Users, err = withUser(next.Users, &user, req.Renew); err != nil || user.Role != api.UserDeployer {
+			return err
+		}
+		warnings = feature.FormatWarnings(snap, api.Change{Cluster: next})
+		return api.NeedUpgrade(snap.Managers(), api.FeatureDeployers)
 	}); err != nil {
 		return nil, err
 	}
 	s.Log.Info("user added", "name", user.Name, "role", user.Role, "renewed", req.Renew)
-	return &api.UserAccess{Cluster: snap.Cluster.ID, User: user, Certificate: *certificate, Managers: s.Replica.Snapshot().ManagerAddrs()}, nil
+	return &api.UserAccess{Cluster: snap.Cluster.ID, User: user, Certificate: *certificate, Managers: s.Replica.Snapshot().ManagerAddrs(), Warnings: warnings}, nil
+}
+
+// certifyUser is Certify for a user. It also returns when the certificate ends.
+func (s *Server) certifyUser(ctx context.Context, snap *api.Snapshot, request []byte, id api.NodeID) (*api.Certificate, time.Time, error) {
+	certificate, err := s.Certify(ctx, snap, request, api.RoleUser, id)
+	if err != nil {
+		return nil, time.Time{}, err
+	}
+	leaf, err := x509.ParseCertificate(certificate.Node)
+	if err != nil {
+		return nil, time.Time{}, fmt.Errorf("read the new certificate: %w", err)
+	}
+	return certificate, leaf.NotAfter, nil
 }
 
 // withUser returns a copy of the list with a user added, or with Renew, replaced.
@@ -56,8 +78,11 @@ func withUser(users []api.User, user *api.User, renew bool) ([]api.User, error) 
 	case !renew && len(users) >= api.MaxUsers:
 		return nil, api.Errorf(api.CodeInvalid, "the cluster has %d users, which is the maximum: remove one first", api.MaxUsers)
 	}
-	if user.Role != api.UserAdmin && user.Role != api.UserViewer {
-		return nil, api.Errorf(api.CodeInvalid, "unknown user role %q: use admin or viewer", user.Role)
+	if renew && user.Role == api.UserDeployer && user.Scope == nil {
+		user.Scope = users[at].Scope
+	}
+	if err := checkRole(user); err != nil {
+		return nil, err
 	}
 	users = slices.Clone(users)
 	if there {
@@ -67,15 +92,64 @@ func withUser(users []api.User, user *api.User, renew bool) ([]api.User, error) 
 	return slices.Insert(users, at, *user), nil
 }
 
-// renewUser issues a user's next certificate, and stores which authority signed it. Viewers
-// may renew, too.
+// checkRole refuses an unknown role, and a scope that does not go with the role.
+func checkRole(user *api.User) error {
+	switch {
+	case user.Role == api.UserDeployer:
+		return cmp.Or(user.Scope, &api.Scope{}).Validate()
+	case user.Role != api.UserAdmin && user.Role != api.UserViewer:
+		return api.Errorf(api.CodeInvalid, "unknown user role %q: use admin, deployer or viewer", user.Role)
+	case user.Scope != nil:
+		return api.Errorf(api.CodeInvalid, "the role %s cannot be limited to stacks: give --role deployer", user.Role)
+	}
+	return nil
+}
+
+// UpdateUser changes the stacks and the grants of a deployer.
+func (s *Server) UpdateUser(ctx context.Context, req *api.UpdateUserRequest) (*api.User, error) {
+	var user api.User
+	err := s.ChangeCluster(ctx, func(_ *api.Snapshot, next *api.Cluster) error {
+		at := slices.IndexFunc(next.Users, func(u api.User) bool { return u.Name == req.Name })
+		if at < 0 {
+			return noUser(req.Name)
+		}
+		if user = next.Users[at]; user.Scope == nil {
+			return api.Errorf(api.CodeInvalid, "user %s has the role %s, without stacks or grants: change the role with `orch user renew %[1]s --role deployer --stack STACK`", user.Name, user.Role)
+		}
+		stacks, noStack := edited(user.Scope.Stacks, req.Add.Stacks, req.Remove.Stacks)
+		grants, noGrant := edited(user.Scope.Grants, req.Add.Grants, req.Remove.Grants)
+		user.Scope = &api.Scope{Stacks: stacks, Grants: grants}
+		next.Users = slices.Clone(next.Users)
+		next.Users[at] = user
+		return cmp.Or(noStack, noGrant, user.Scope.Validate())
+	})
+	if err != nil {
+		return nil, err
+	}
+	s.Log.Info("user updated", "name", user.Name, "stacks", user.Scope.Stacks, "grants", user.Scope.Grants)
+	return &user, nil
+}
+
+// edited returns a sorted copy of a user's list with some entries added and others removed.
+func edited[T ~string](list, add, remove []T) ([]T, error) {
+	for _, entry := range remove {
+		if !slices.Contains(list, entry) {
+			return nil, api.Errorf(api.CodeNotFound, "the user does not have %q (see `orch user ls`)", entry)
+		}
+	}
+	kept := slices.DeleteFunc(slices.Clone(list), func(entry T) bool { return slices.Contains(remove, entry) })
+	return slices.Compact(slices.Sorted(slices.Values(append(kept, add...)))), nil
+}
+
+// renewUser issues a user's next certificate, and stores its end and its authority. Every user may renew, so a
+// renewal that gains less than a tenth of the certificate's life is not stored.
 func (s *Server) renewUser(ctx context.Context, id api.NodeID, request []byte) (*api.Certificate, error) {
 	snap := s.Replica.Snapshot()
 	user, issuer := snap.Cluster.User(id), snap.Cluster.Issuer().ID()
 	if user == nil {
 		return nil, feature.RemovedUser()
 	}
-	certificate, err := s.Certify(ctx, snap, request, api.RoleUser, id)
+	certificate, ends, err := s.certifyUser(ctx, snap, request, id)
 	if err != nil {
 		return nil, err
 	}
@@ -84,12 +158,12 @@ func (s *Server) renewUser(ctx context.Context, id api.NodeID, request []byte) (
 		if user == nil {
 			return nil, feature.RemovedUser()
 		}
-		if user.Issuer == issuer {
+		if gain := ends.Sub(cmp.Or(user.RenewedUntil, user.Expires)); user.Issuer == issuer && gain < ends.Sub(s.Now())/10 {
 			return nil, nil
 		}
 		next := *snap.Cluster
 		next.Users = slices.Clone(next.Users)
-		next.User(id).Issuer = issuer
+		next.User(id).Issuer, next.User(id).RenewedUntil = issuer, ends
 		return []api.Change{{Cluster: &next}}, nil
 	})
 	return certificate, err

@@ -5,10 +5,17 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/feature"
 )
 
 // Run creates the service for a task of `orch run`. A manager calls it for the user.
 func (s *Server) Run(ctx context.Context, req *api.RunTaskRequest) (*api.OpenedRun, error) {
+	if req.User != "" {
+		var err error
+		if ctx, err = feature.Confine(ctx, s.Manager, req.User, api.CallAttach.Path); err != nil {
+			return nil, err
+		}
+	}
 	var edit prepared
 	if file := req.Run.File; file != nil {
 		if len(file.Services) != 1 {

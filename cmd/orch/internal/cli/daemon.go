@@ -77,10 +77,14 @@ func (c *Daemon) Client() (*rpc.Client, error) {
 	case name == contexts.Local:
 		c.client = rpc.NewLocalClient(c.LocalSocket)
 		return c.client, nil
+	case name == contexts.FromVariable:
+		c.opened, err = contexts.OpenVariable()
 	case noHome != nil:
 		return nil, noHome
+	default:
+		c.opened, err = store.Open(name)
 	}
-	if c.opened, err = store.Open(name); err != nil {
+	if err != nil {
 		return nil, err
 	}
 	c.client = c.opened.Client.Client
@@ -94,6 +98,9 @@ func (c *Daemon) ContextName(store *contexts.Store) (string, error) {
 	}
 	if name := os.Getenv(ContextVariable); name != "" {
 		return name, nil
+	}
+	if _, set := os.LookupEnv(contexts.Variable); set {
+		return contexts.FromVariable, nil
 	}
 	if store == nil {
 		return contexts.Local, nil

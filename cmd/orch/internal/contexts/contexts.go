@@ -2,6 +2,8 @@
 package contexts
 
 import (
+	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -37,6 +39,14 @@ func ReadAccess(path string) (*Access, error) {
 	data, err := input.ReadFile(path, input.MaxText)
 	if err != nil {
 		return nil, err
+	}
+	return ParseAccess(data, path)
+}
+
+// ParseAccess parses the content of an access file, which may be in base64. path names the source in errors.
+func ParseAccess(data []byte, path string) (*Access, error) {
+	if decoded, err := base64.StdEncoding.DecodeString(string(bytes.Join(bytes.Fields(data), nil))); err == nil {
+		data = decoded
 	}
 	r := &Access{}
 	if json.Unmarshal(data, r) != nil { // the error itself might quote the key

@@ -15,7 +15,7 @@ import (
 
 // Opened is a context that a command uses.
 type Opened struct {
-	contexts *Store
+	contexts *Store // nil for the context of Variable
 	Name     string
 	Access   *Access
 	own      *pki.Credentials
@@ -23,8 +23,11 @@ type Opened struct {
 }
 
 // Renew stores a new certificate in the context if that is due, or if the cluster's certificate
-// authority changes.
+// authority changes. A variable cannot be renewed: the error then says what to do.
 func (o *Opened) Renew(ctx context.Context) error {
+	if o.contexts == nil {
+		return o.ending(time.Now())
+	}
 	if time.Now().Before(o.own.RenewAt()) && !o.Client.Outdated() {
 		return nil
 	}
@@ -54,7 +57,7 @@ func (o *Opened) Renew(ctx context.Context) error {
 // stays as it is, without an error: the command has worked, and each later one would repeat the warning.
 func (o *Opened) LearnManagers() {
 	current, next := o.Client.Managers(), *o.Access
-	if len(current) == 0 {
+	if len(current) == 0 || o.contexts == nil {
 		return
 	}
 	if next.learn(current); reflect.DeepEqual(&next, o.Access) {

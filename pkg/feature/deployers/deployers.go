@@ -1,0 +1,71 @@
+// Package deployers is the feature that confines users with the role deployer to their stacks.
+//
+// A call passes up to three checks. procedures.go has the procedures that a deployer may call, judges each request
+// before it has any effect, and filters the response. result.go judges the changes that a request leads to, against
+// the state that they are committed to. Both use the rules for a spec in spec.go. The tests fail for a procedure or a
+// field without a verdict.
+package deployers
+
+import (
+	"context"
+	"path"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/feature"
+)
+
+// New returns the feature.
+func New() feature.Feature {
+	return feature.Feature{Name: "deployers", Limit: limit, Preflight: preflight, Facts: addFacts}
+}
+
+func limit(m *feature.Manager, user *api.User, procedure string) (feature.Limits, error) {
+	rule, allowed := rules[procedure]
+	if !allowed || user.Scope == nil {
+		return nil, api.Errorf(api.CodeDenied, "user %s is a deployer, and may only work with its own stacks (%s is not among those procedures): ask an admin",
+			user.Name, path.Base(procedure))
+	}
+	return &limits{m, user, rule}, nil
+}
+
+// limits implements feature.Limits for one call.
+type limits struct {
+	manager *feature.Manager
+	user    *api.User
+	rule    rule
+}
+
+func (l *limits) judge() *judge { return newJudge(l.user, l.manager.Replica.LastKnown()) }
+
+func (l *limits) Request(ctx context.Context, req any) error {
+	j := l.judge()
+	if l.rule.request(j, req); j.err() == nil {
+		j.madeVolumes(askVolumes(ctx, l.manager, j))
+	}
+	return j.err()
+}
+
+func (l *limits) Response(res any) { l.rule.response(l.judge(), res) }
+
+func (l *limits) Judge(p *change.Plan) error {
+	j := newJudge(l.user, p.Before())
+	j.result(p.Changes, p.Outcomes)
+	return j.err()
+}
+
+func (l *limits) LocalImage(image string) error {
+	j := l.judge()
+	j.need(api.GrantImage.Of(repository(image)), "use the nodes' own image %s", image)
+	return j.err()
+}
+
+// addFacts tells `orch doctor` when the access of each user ends.
+func addFacts(snap *api.Snapshot, now time.Time, facts *api.NodeFacts) {
+	for _, u := range snap.Cluster.Users {
+		if !u.Expires.IsZero() {
+			facts.Users = append(facts.Users, api.AccessFacts{User: u.Name, Ends: u.Expires, Left: u.Expires.Sub(now), Renewed: u.RenewedUntil.After(now)})
+		}
+	}
+}

@@ -1,0 +1,199 @@
+package deployers
+
+import (
+	"slices"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/find"
+)
+
+func (j *judge) deploy(req *api.DeployRequest) {
+	if j.stack(req.Stack); j.owns(req.Stack) && j.found(req.Validate()) {
+		j.composeFile(req)
+	}
+}
+
+// runFile judges the part of a compose file that `orch run -c` sends.
+func (j *judge) runFile(file *api.DeployRequest) {
+	for i := range file.Services {
+		s := &file.Services[i]
+		s.Ports, s.HTTP, s.Backups, s.Task.Hooks = nil, nil, nil, nil // a run gets none
+	}
+	if j.stack(file.Stack); j.owns(file.Stack) {
+		j.composeFile(file)
+	}
+}
+
+func (j *judge) composeFile(req *api.DeployRequest) {
+	if req.TakeRoutes {
+		j.refuse("take routes from other stacks")
+	}
+	for s, build := range builtFor(req, func(s *api.ServiceSpec) bool { return s.Task.Pin.ID != "" }) {
+		s.Task.Pin = build.Task.Pin
+	}
+	peers := peersIn(j.snap, req.Stack)
+	for i := range req.Services {
+		peers = append(peers, &req.Services[i])
+	}
+	for i := range req.Services {
+		j.requested(&req.Services[i], peers)
+	}
+	for _, n := range req.Networks {
+		j.network(n.Name)
+	}
+	for _, f := range req.Files {
+		j.file(f.Class, f.Name)
+	}
+	for _, name := range req.ExternalVolumes {
+		j.volume(name)
+	}
+}
+
+// requested judges a spec that the user has sent.
+func (j *judge) requested(s *api.ServiceSpec, peers []*api.ServiceSpec) {
+	j.spec(s, peers)
+	defer j.about(s.Name)()
+	if !j.mayHaveService(s.Name) {
+		j.refuse("use this name, which belongs to another stack")
+	}
+	if s.Task.Attended != nil {
+		j.refuse("pose as a task of `orch run`")
+	}
+	old := j.snap.ServiceByName(s.Name)
+	j.image(&s.Task, old)
+	for _, c := range s.Task.Lifecycle().PreStart {
+		j.image(new(s.Task.InitImage(&c)), old)
+	}
+}
+
+func (j *judge) setService(req *api.SetServiceRequest) {
+	old := j.snap.Services[req.Service]
+	if !j.ownsService(old) {
+		j.refuse("create or change a service outside of a stack of its own")
+		return
+	}
+	for _, ref := range req.Spec.Networks {
+		if n, err := find.Network(j.snap, ref); err == nil && n.Name != ref { // a part of an ID
+			j.network(n.Name)
+		}
+	}
+	j.requested(&req.Spec, peersIn(j.snap, old.Stack))
+}
+
+func (j *judge) update(req *api.UpdateRequest) {
+	old := j.service(&req.Service)
+	if req.Image != "" {
+		j.image(&api.TaskSpec{Image: req.Image, Pin: req.Pin, RegistryAuth: req.Auth}, old)
+	}
+	for _, f := range req.AddFiles {
+		j.file(f.Class, f.Name)
+	}
+}
+
+func (j *judge) plan(req *api.PlanRequest) {
+	if len(req.UpdateNodes) > 0 {
+		j.refuse("change nodes")
+	}
+	if req.Deploy != nil {
+		j.deploy(req.Deploy)
+		for s := range builtFor(req.Deploy, func(s *api.ServiceSpec) bool { return slices.Contains(req.Unbuilt, s.Name) }) {
+			req.Unbuilt = append(req.Unbuilt, s.Name)
+		}
+	}
+	if req.SetService != nil {
+		j.setService(req.SetService)
+	}
+	if req.Steer != nil {
+		j.service(&req.Steer.Service)
+	}
+	if req.RemoveStacks != nil {
+		j.removeStacks(req.RemoveStacks)
+	}
+}
+
+func (j *judge) removeStacks(req *api.RemoveStacksRequest) {
+	for _, name := range req.Stacks {
+		j.stack(name)
+	}
+}
+
+func (j *judge) services(refs []string) {
+	for i := range refs {
+		j.service(&refs[i])
+	}
+}
+
+func (j *judge) scale(req *api.ScaleRequest) {
+	byName := make(map[string]int)
+	for ref, replicas := range req.Replicas {
+		j.service(&ref)
+		byName[ref] = replicas
+	}
+	req.Replicas = byName
+}
+
+// attach lets the user into a task only if the user could have deployed it. Old tasks of the service count too.
+func (j *judge) attach(req *api.AttachRequest) {
+	j.privileged(req.Exec != nil && req.Exec.Privileged, "--privileged")
+	if req.Run != nil && req.Run.File != nil {
+		if j.runFile(req.Run.File); req.Exec != nil || req.Copy != nil || req.Forward != nil {
+			j.refuse("send several commands in one request")
+		}
+		return
+	}
+	svc, task := j.serviceOrTask(&req.Task)
+	if task != nil {
+		if svc = j.snap.Services[task.ServiceID]; req.Run != nil || svc == nil {
+			j.refuse("use the task %s for this: name its service", task.Name())
+			return
+		}
+	}
+	if svc == nil {
+		return
+	}
+	defer j.about(svc.Spec.Name)()
+	j.task(&svc.Spec.Task)
+	for _, name := range svc.Spec.Networks {
+		j.network(name)
+	}
+	if req.Run == nil {
+		for _, t := range find.Tasks(j.snap, svc.ID) {
+			if t == task || req.Copy != nil || !t.Status.State.Terminal() {
+				j.task(&t.Spec)
+			}
+		}
+	}
+}
+
+// optionalStack is stack for a filter.
+func (j *judge) optionalStack(name string) {
+	if name != "" {
+		j.stack(name)
+	}
+}
+
+func (j *judge) tasks(req *api.TasksRequest) {
+	if j.optionalStack(req.Stack); req.Service != "" {
+		j.service(&req.Service)
+	}
+}
+
+func (j *judge) why(req *api.WhyRequest) {
+	if _, task := j.serviceOrTask(&req.Name); task != nil {
+		req.Name = string(task.ID) // a node may have the task's name
+	}
+}
+
+func (j *judge) networks(req *api.NetworksRequest) {
+	for i, ref := range req.Networks {
+		if n, err := find.Network(j.view(), ref); j.found(err) {
+			req.Networks[i] = n.Name
+		}
+	}
+}
+
+func (j *judge) fileRequest(req *api.FileRequest) {
+	if f, err := find.File(j.view(), req); j.found(err) {
+		req.File = string(f.ID)
+	}
+}

@@ -1,0 +1,68 @@
+package deployers
+
+import (
+	"reflect"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/change"
+)
+
+// result judges the changes of a plan. It covers the specs that no request has, such as those of a rollback.
+func (j *judge) result(changes []api.Change, outcomes []change.Outcome) {
+	after := j.snap.With(changes)
+	for _, o := range outcomes {
+		if !j.ownsService(o.Service) {
+			j.refuse("change the service %s", o.Service.Spec.Name)
+		}
+	}
+	for _, c := range changes {
+		switch {
+		case c.Service != nil:
+			j.changedService(j.snap.Services[c.Service.ID], after.Services[c.Service.ID], after)
+		case c.Network != nil && j.snap.Networks[c.Network.ID] == nil:
+			j.network(c.Network.Name)
+		case c.File != nil && !c.Delete && !c.File.Class.Hidden() && j.snap.Files[c.File.ID] == nil:
+			j.file(c.File.Class, c.File.Name)
+		case c.Node != nil:
+			j.refuse("change nodes")
+		}
+	}
+	j.lostPeers(after)
+}
+
+// changedService judges a service before and after a plan. Either may be nil.
+func (j *judge) changedService(old, next *api.Service, after *api.Snapshot) {
+	switch {
+	case next == nil:
+		if old != nil && !j.ownsService(old) {
+			j.refuse("remove the service %s", old.Spec.Name)
+		}
+	case next.Stack == "" && next.Spec.Name == api.DoorServiceName: // follows the routes
+	case old != nil && reflect.DeepEqual(old.Spec, next.Spec):
+	case !j.ownsService(next):
+		j.refuse("change the service %s", next.Spec.Name)
+	case old == nil || !scaledOrRestarted(old.Spec, next.Spec):
+		j.spec(&next.Spec, peersIn(after, next.Stack))
+	}
+}
+
+// scaledOrRestarted reports whether a service runs the same as before. That needs no grant.
+func scaledOrRestarted(old, next api.ServiceSpec) bool {
+	old.Replicas, old.Task.Forced = next.Replicas, next.Task.Forced
+	return reflect.DeepEqual(old, next)
+}
+
+// lostPeers refuses to take away the server of a forward_auth. Its name could then mean a service of another stack.
+func (j *judge) lostPeers(after *api.Snapshot) {
+	for _, svc := range api.Sorted(after.Services) {
+		if !j.ownsService(svc) || len(svc.Spec.HTTP) == 0 {
+			continue
+		}
+		before := newJudge(j.user, j.snap)
+		if before.forwardAuth(&svc.Spec, peersIn(j.snap, svc.Stack)); before.err() == nil {
+			done := j.about(svc.Spec.Name)
+			j.forwardAuth(&svc.Spec, peersIn(after, svc.Stack))
+			done()
+		}
+	}
+}

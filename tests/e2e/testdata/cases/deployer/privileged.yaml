@@ -1,0 +1,3 @@
+services:
+  web:
+    cap_add: [NET_ADMIN]
