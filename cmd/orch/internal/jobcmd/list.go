@@ -103,13 +103,13 @@ func newHistoryCommand(c *cli.Daemon) *cobra.Command {
 func runTable(*table.Flags) table.Table[api.JobRun] {
 	return table.Table[api.JobRun]{
 		Columns: []table.Column[api.JobRun]{
-			{Heading: "RUN", Value: func(r *api.JobRun) any { return r.Number }},
-			{Heading: "TRIGGER", Value: func(r *api.JobRun) any { return cmp.Or(r.For, string(r.Trigger)) }, Fit: fit.Rule{Drop: 2}},
+			{Heading: "RUN", Field: "Run", Value: func(r *api.JobRun) any { return r.Number }},
+			{Heading: "TRIGGER", Field: "Trigger", Value: func(r *api.JobRun) any { return cmp.Or(r.For, string(r.Trigger)) }, Fit: fit.Rule{Drop: 2}},
 			{Heading: "DUE", Value: func(r *api.JobRun) any { return humanize.Minute(r.Due) }},
-			{Heading: "STATE", Value: func(r *api.JobRun) any { return string(r.State) }},
-			{Heading: "TOOK", Value: func(r *api.JobRun) any { return took(r) }},
-			{Heading: "NODE", Value: func(r *api.JobRun) any { return r.Node }, Fit: fit.Rule{Drop: 1}},
-			{Heading: "NOTE", Value: func(r *api.JobRun) any { return note(r) }, Fit: fit.Rule{Min: 20, CutEnd: true}},
+			{Heading: "STATE", Field: "State", Value: func(r *api.JobRun) any { return string(r.State) }},
+			{Heading: "TOOK", Field: "Took", Value: func(r *api.JobRun) any { return took(r) }},
+			{Heading: "NODE", Field: "Node", Value: func(r *api.JobRun) any { return r.Node }, Fit: fit.Rule{Drop: 1}},
+			{Heading: "NOTE", Field: "Note", Value: func(r *api.JobRun) any { return note(r) }, Fit: fit.Rule{Min: 20, CutEnd: true}},
 		},
 		ID: func(r *api.JobRun) string { return fmt.Sprint(r.Number) },
 	}
