@@ -84,6 +84,7 @@ test-engines: deps build ## pkg/docker, image copies and the demo on Docker Engi
 
 HOSTS ?= bookworm-ufw,trixie-ufw,trixie-firewalld
 test-hosts: ARCHS = amd64
+test-hosts: SYSTEMS = linux
 test-hosts: dist ## the package and the README's commands on virtual machines with systemd and a firewall (root); HOST_FLAGS=-containers is faster
 	packaging/deps.sh hosts
 	$(GO) run ./tests/hosts -hosts $(HOSTS) $(HOST_FLAGS)
@@ -122,12 +123,13 @@ uninstall: ## remove what make install has installed; the node's state stays (ro
 	packaging/uninstall.sh
 
 ARCHS ?= amd64 arm64
-dist: go build ## packages for ARCHS (amd64 arm64) in dist: .deb, .rpm and .tar.gz
+SYSTEMS ?= linux darwin windows
+dist: go build ## packages and archives for SYSTEMS (linux darwin windows) and ARCHS (amd64 arm64) in dist, with SHA256SUMS
 	rm -rf dist
-	for arch in $(ARCHS); do \
-		CGO_ENABLED=0 GOARCH=$$arch $(GO) build $(BUILD_FLAGS) -o dist/$$arch/orch ./cmd/orch || exit 1; \
-	done
-	NFPM="$(NFPM)" packaging/dist.sh $(ARCHS)
+	for system in $(SYSTEMS); do for arch in $(ARCHS); do \
+		CGO_ENABLED=0 GOOS=$$system GOARCH=$$arch $(GO) build $(BUILD_FLAGS) -o dist/$$system-$$arch/ ./cmd/orch || exit 1; \
+	done; done
+	NFPM="$(NFPM)" packaging/dist.sh
 
 generate: go ## regenerate the eBPF programs, their bindings and docs/commands.md
 	packaging/deps.sh dev

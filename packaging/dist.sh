@@ -1,7 +1,5 @@
 #!/bin/sh
-# Packs what `make dist` has built, dist/ARCH/orch for each ARCH:
-#
-#   packaging/dist.sh ARCH...
+# Packs the programs that `make dist` has built, one in each dist/SYSTEM-ARCH, and writes SHA256SUMS.
 #
 # The version is that of bin/orch. NFPM is the command that runs nfpm.
 set -eu
@@ -19,14 +17,26 @@ esac
 export PACKAGE_VERSION ARCH
 
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct 2>/dev/null || date +%s) packaging/share.sh bin/orch dist/share
-for ARCH; do
-	for format in deb rpm; do
-		$NFPM package --config packaging/nfpm.yaml --packager "$format" --target dist/
-	done
-	name=orch-$PACKAGE_VERSION-linux-$ARCH
+for built in dist/*-*/; do
+	target=$(basename "$built")
+	ARCH=${target#*-}
+	name=orch-$PACKAGE_VERSION-$target
 	mkdir "dist/$name"
-	cp -r "dist/$ARCH/orch" dist/share packaging/install.sh packaging/uninstall.sh packaging/orch.service packaging/orch.default LICENSE "dist/$name/"
-	tar -C dist --owner=0 --group=0 -czf "dist/$name.tar.gz" "$name"
-	rm -r "dist/$name" "dist/$ARCH"
+	cp "$built"orch* LICENSE "dist/$name/"
+	case $target in
+	linux-*)
+		for format in deb rpm; do
+			$NFPM package --config packaging/nfpm.yaml --packager "$format" --target dist/
+		done
+		cp -r dist/share packaging/install.sh packaging/uninstall.sh packaging/orch.service packaging/orch.default "dist/$name/"
+		;;
+	darwin-*) cp -r dist/share "dist/$name/" ;;
+	esac
+	case $target in
+	windows-*) (cd dist && zip -qr "$name.zip" "$name") ;;
+	*) tar -C dist --owner=0 --group=0 -czf "dist/$name.tar.gz" "$name" ;;
+	esac
+	rm -r "dist/$name" "$built"
 done
 rm -r dist/share
+(cd dist && sha256sum orch* >SHA256SUMS)

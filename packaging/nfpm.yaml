@@ -13,7 +13,7 @@ description: |
   every node, and nodes that fail are replaced.
 
 contents:
-  - {src: "dist/${ARCH}/orch", dst: /usr/bin/orch, expand: true}
+  - {src: "dist/linux-${ARCH}/orch", dst: /usr/bin/orch, expand: true}
   - {src: packaging/orch.service, dst: /usr/lib/systemd/system/orch.service}
   - {src: packaging/orch.default, dst: /etc/default/orch, type: config|noreplace}
   - {src: dist/share/man/man1/*.gz, dst: /usr/share/man/man1/}
