@@ -75,9 +75,9 @@ func (e *Engine) advanceHook(ctx context.Context, id string) (api.HookState, err
 		return api.HookState{Done: true}, nil
 	case err != nil || exec.Running:
 		return api.HookState{}, err
-	case exec.PID == 0 && exec.ExitCode == 0 && !attached:
+	case exec.PID == 0 && exec.ExitCode == 0 && (!attached || out.ended()): // a pause may have prevented the start
 		return api.HookState{}, e.startHook(ctx, id)
-	case exec.PID == 0 && exec.ExitCode == 0 && !out.ended():
+	case exec.PID == 0 && exec.ExitCode == 0:
 		return api.HookState{}, nil // the engine is still starting it
 	}
 	state := api.HookState{Done: true, ExitCode: exec.ExitCode}
