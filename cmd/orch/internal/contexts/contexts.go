@@ -28,6 +28,8 @@ type Access struct {
 	// Learned is the part of Managers that came from the cluster. The user has given the other addresses.
 	// It is nil in access files, and in contexts of older versions.
 	Learned []string `json:"learned,omitzero"`
+	// SSH maps a node's IP address in the cluster to its ssh destination. With an entry, all connections go through ssh.
+	SSH map[string]string `json:"ssh,omitempty"`
 }
 
 func (r *Access) credentials() (*pki.Credentials, error) {
