@@ -186,6 +186,8 @@ var rules = map[string]rule{
 	"cmd/orch/internal/logs":       {ours: append(commandLine("cli", "cliflag", "retry", "terminal"), "pkg/api", "pkg/plain", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/jobcmd":     {ours: append(commandLine("cli", "filter", "fit", "humanize", "logs", "retry", "table"), "pkg/api", "pkg/overview", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/notifycmd":  {ours: append(commandLine("cli", "filter", "fit", "humanize", "table", "terminal"), "pkg/api"), outside: []string{"github.com/spf13"}},
+	"cmd/orch/internal/packages":   {ours: commandLine("remote")},
+	"cmd/orch/internal/remote":     {outside: []string{"golang.org/x/term"}},
 	"cmd/orch/internal/retry":      {ours: []string{"pkg/api"}},
 	"cmd/orch/internal/specflags":  {ours: append(commandLine("cliflag"), "pkg/api", "pkg/compose"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/stackfiles": {ours: append(commandLine("cli"), "pkg/api", "pkg/compose", "pkg/input"), outside: []string{"github.com/spf13"}},
