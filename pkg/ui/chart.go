@@ -40,7 +40,7 @@ var (
 	diskFigure      = figure{title: "Fullest disk", value: func(p *api.Point) float64 { return p.Disk }, text: percent, least: 1}
 
 	requestsFigure = figure{title: "Requests/s", value: func(p *api.Point) float64 { return p.Requests }, text: rate, least: 1}
-	errorsFigure   = figure{title: "5xx responses", value: func(p *api.Point) float64 { return p.Errors }, text: share, least: 0.05, weight: requestsFigure.value}
+	errorsFigure   = figure{title: "5xx responses", value: func(p *api.Point) float64 { return p.Errors }, text: overview.Percent, least: 0.05, weight: requestsFigure.value}
 	medianFigure   = timeFigure("Response time, median", func(p *api.Point) time.Duration { return p.Median })
 	p99Figure      = timeFigure("Response time, p99", func(p *api.Point) time.Duration { return p.P99 })
 )
@@ -64,6 +64,8 @@ type charts struct {
 	Deploys  []api.ClusterEvent // the latest in the span, newest first
 	Marks    string             // a path with a vertical line for each deploy in the span
 	Note     string             // why there are none
+
+	length time.Duration // of the span
 }
 
 // chart is a figure over time. Line and Area are paths in a box of 1000 by 100.
@@ -81,7 +83,7 @@ func (v *visit) charts(kind api.Kind, name string, services []string, figures []
 	if i := slices.IndexFunc(spans, func(s span) bool { return s.Name == v.Get("span") }); i >= 0 {
 		chosen = spans[i]
 	}
-	c := charts{address: v.address, Spans: spans, Span: chosen.Name}
+	c := charts{address: v.address, Spans: spans, Span: chosen.Name, length: chosen.length}
 	history, err := lately(v, api.CallHistory, &api.HistoryRequest{Kind: kind, Names: []string{name}, Span: chosen.length}, slowAge)
 	switch {
 	case err != nil:

@@ -144,7 +144,7 @@ func TestChartLimit(t *testing.T) {
 // The mean share of 5xx is that of all requests: quiet minutes count little.
 func TestChartOfErrors(t *testing.T) {
 	points := []api.Point{{Usage: api.Usage{Requests: 1, Errors: 1}}, {}, {Usage: api.Usage{Requests: 99}}}
-	if c := errorsFigure.draw(points, timeAxis{length: time.Hour}); c.Mean != "1%" || c.Peak != "100%" {
+	if c := errorsFigure.draw(points, timeAxis{length: time.Hour}); c.Mean != "1.0%" || c.Peak != "100%" {
 		t.Errorf("mean %s, peak %s", c.Mean, c.Peak)
 	}
 }

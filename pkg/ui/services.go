@@ -96,19 +96,21 @@ func serviceView(v *visit) (string, any, error) {
 	tasks, err := v.taskTables(&api.TasksRequest{Service: string(s.ID)})
 	volumes, _ := v.volumes(func(e *api.VolumeEntry) bool { return slices.Contains(e.UsedBy, name) }) // older managers know none
 	v.addSizes(volumes)
+	past := v.charts(api.KindService, name, []string{name}, serviceFigures(&s.Spec))
 	return name, struct {
 		*serviceRow
 		taskTables
-		Routes      []api.RouteEntry
-		Volumes     []volumeRow
-		Releases    []*releaseRow
-		Past        charts
-		Events      []api.ClusterEvent
-		CanRollBack bool
+		Routes       []api.RouteEntry
+		Volumes      []volumeRow
+		Releases     []*releaseRow
+		Past         charts
+		PastVersions []pastVersion
+		Events       []api.ClusterEvent
+		CanRollBack  bool
 	}{
 		serviceRow: v.serviceRow(s), taskTables: tasks,
 		Routes: v.routesOf(name), Volumes: volumes, Releases: v.releasesOf(s),
-		Past: v.charts(api.KindService, name, []string{name}, serviceFigures(&s.Spec)),
+		Past: past, PastVersions: v.pastVersions(s, past.length),
 		Events: v.latestEvents(ownEvents, func(e *api.ClusterEvent) bool {
 			return e.Service == name || e.Kind == api.KindService && e.Name == name
 		}),

@@ -21,7 +21,7 @@ var viewFiles embed.FS
 var templates = sync.OnceValue(func() *template.Template {
 	return template.Must(template.New("").Funcs(template.FuncMap{
 		"bytes": overview.Bytes, "counted": overview.Counted, "failed": overview.Failed, "ports": overview.Ports,
-		"cores": cores, "percent": percent, "rate": rate, "millis": millis, "share": share,
+		"cores": cores, "percent": percent, "rate": rate, "millis": millis, "share": overview.Percent,
 		"authority": overview.AuthorityName, "change": overview.FieldChange, "period": api.FormatPeriod,
 		"link": link, "phrases": phrases, "stamp": func(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) },
 	}).ParseFS(viewFiles, "views/*.html"))
@@ -62,14 +62,6 @@ func phrases(message string) (list []phrase) {
 func cores(n float64) string { return fmt.Sprintf("%.2f", n) }
 
 func percent(share float64) string { return fmt.Sprintf("%.0f%%", 100*share) }
-
-// share formats a share that matters even if it is small.
-func share(of float64) string {
-	if of > 0 && of < 0.001 {
-		return "<0.1%"
-	}
-	return rate(100*of) + "%"
-}
 
 func rate(perSecond float64) string {
 	if perSecond < 10 {

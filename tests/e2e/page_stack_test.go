@@ -88,13 +88,16 @@ func testPageRequests(t *testing.T, v pageUser) {
 	v.Open(v.address + "/services/blog_web?span=10m")
 	v.requestUntil(t, "figure:has(path.limit):has(path.deploys)", "limit 64 MiB", "/whoami", failingPath)
 	v.Await("#deploys", "blog_web created")
-	v.Examine("service-with-hosts")
 }
 
 func testPageCanary(t *testing.T, v pageUser) {
 	v.orch(t, "--context", "ada", "service", "update", "--detach", "--image", probeImage("v2"), "blog_web")
 	v.Await("#canary", "The canary gets 50% until promoted")
 	v.Await("#deploys", "blog_web updated by ada@")
+	for _, version := range []string{"old", "new"} {
+		v.requestUntil(t, "#responses tr:has(.failed)", version, "/whoami", failingPath)
+	}
+	v.requestUntil(t, "#versions tbody tr:nth-child(2)", " ms", "/whoami")
 	v.Examine("service-with-canary")
 	v.Press("#promote button")
 	v.Await("#history tbody tr:first-child", "succeeded")
