@@ -96,7 +96,11 @@ func serviceView(v *visit) (string, any, error) {
 	tasks, err := v.taskTables(&api.TasksRequest{Service: string(s.ID)})
 	volumes, _ := v.volumes(func(e *api.VolumeEntry) bool { return slices.Contains(e.UsedBy, name) }) // older managers know none
 	v.addSizes(volumes)
-	past := v.charts(api.KindService, name, []string{name}, serviceFigures(&s.Spec))
+	routes, figures := v.routesOf(name), serviceFigures(&s.Spec)
+	if len(routes) > 0 {
+		figures = append([]figure{errorsFigure, medianFigure, p99Figure, requestsFigure}, figures...)
+	}
+	past := v.charts(api.KindService, name, []string{name}, figures)
 	return name, struct {
 		*serviceRow
 		taskTables
@@ -109,7 +113,7 @@ func serviceView(v *visit) (string, any, error) {
 		CanRollBack  bool
 	}{
 		serviceRow: v.serviceRow(s), taskTables: tasks,
-		Routes: v.routesOf(name), Volumes: volumes, Releases: v.releasesOf(s),
+		Routes: routes, Volumes: volumes, Releases: v.releasesOf(s),
 		Past: past, PastVersions: v.pastVersions(s, past.length),
 		Events: v.latestEvents(ownEvents, func(e *api.ClusterEvent) bool {
 			return e.Service == name || e.Kind == api.KindService && e.Name == name
@@ -118,15 +122,12 @@ func serviceView(v *visit) (string, any, error) {
 	}, err
 }
 
-// serviceFigures returns the charts of a service. Their limits are those of its running tasks together.
+// serviceFigures returns the charts that every service has. Their limits are those of its running tasks together.
 func serviceFigures(spec *api.ServiceSpec) []figure {
 	cpu, memory, limits := cpuFigure, memoryFigure, spec.Task.Limits
 	cpu.limit = func(p *api.Point) float64 { return p.Tasks * float64(limits.NanoCPUs) / 1e9 }
 	memory.limit = func(p *api.Point) float64 { return p.Tasks * float64(limits.MemoryBytes) }
-	if len(spec.HTTP) == 0 {
-		return []figure{cpu, memory, tasksFigure, openFigure, newFigure, handshakeFigure}
-	}
-	return []figure{errorsFigure, medianFigure, p99Figure, requestsFigure, cpu, memory, tasksFigure, openFigure, newFigure, handshakeFigure}
+	return []figure{cpu, memory, tasksFigure, openFigure, newFigure, handshakeFigure}
 }
 
 // definitionView lists the settings of a service.

@@ -19,9 +19,6 @@ type pastVersion struct {
 
 // pastVersions returns the latest versions that had requests, newest first.
 func (v *visit) pastVersions(s *api.ServiceEntry, span time.Duration) (versions []pastVersion) {
-	if len(s.Spec.HTTP) == 0 {
-		return nil
-	}
 	history, _ := lately(v, api.CallHistory, &api.HistoryRequest{Kind: api.KindService, Names: []string{s.Spec.Name}, Span: span, Versions: true}, slowAge)
 	axis := v.timeAxis(history, span)
 	for _, series := range slices.Backward(history.Series) {
