@@ -66,9 +66,10 @@ ROUNDS ?= 20
 REQUESTS ?= 1000000
 TRIALS ?= 200
 KILLS ?= 50
-test-long: deps ## ROUNDS (20) of changes under REQUESTS (1000000) by port and as many by host name that may not fail, KILLS (50) of all daemons, TRIALS (200) of singletons (root)
-	ORCH_ROUNDS=$(ROUNDS) ORCH_REQUESTS=$(REQUESTS) ORCH_KILLS=$(KILLS) ORCH_SINGLETON_TRIALS=$(TRIALS) \
-		$(GO) test ./tests/e2e -run '^(TestLossless|TestKeptConnections|TestCrashes|TestSingletons)$$' -count=1 -timeout 24h -v
+DEPLOYS ?= 1000
+test-long: deps ## ROUNDS (20) of changes under REQUESTS (1000000) by port and as many by host name that may not fail, KILLS (50) of all daemons, TRIALS (200) of singletons, DEPLOYS (1000) and job runs that may leave nothing behind (root)
+	ORCH_ROUNDS=$(ROUNDS) ORCH_REQUESTS=$(REQUESTS) ORCH_KILLS=$(KILLS) ORCH_SINGLETON_TRIALS=$(TRIALS) ORCH_DEPLOYS=$(DEPLOYS) \
+		$(GO) test ./tests/e2e -run '^(TestLossless|TestKeptConnections|TestCrashes|TestSingletons|TestLevel)$$' -count=1 -timeout 24h -v
 
 KERNELS ?= bullseye,bookworm,trixie,sid
 test-kernels: go ## the data plane on the kernels of the Debian releases KERNELS, in emulated machines
