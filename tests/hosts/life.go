@@ -8,8 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/orch-dev/orch/tests/debian"
 )
 
 // traces lists what orch could leave on a machine. Its packages and docs are the test's.
@@ -21,34 +19,6 @@ const traces = `find / -xdev -name '*orch*' -not -path '/proc/*' -not -path '/va
 	nft -s list ruleset | grep -i orch
 	sysctl -a 2>/dev/null | grep -E '^net.ipv[46].*(forward|rp_filter|accept_local|route_localnet|reserved_ports)' | grep -v docker0
 	true`
-
-// boot installs and starts the machines, and waits until their engines answer.
-func (t *trial) boot(ctx context.Context) error {
-	s := t.site
-	mirror, err := debian.Mirror(ctx)
-	if err != nil {
-		return err
-	}
-	for _, m := range s.machines { // one after the other: they download the same packages
-		if err := m.makeImage(ctx, mirror); err != nil {
-			return err
-		}
-	}
-	s.accel = "tcg"
-	if !s.containers && kvmWorks(ctx, s.machines[0].image) {
-		s.accel = "kvm"
-	}
-	say("boot %d machines (containers: %t, otherwise with %s)", len(s.machines), s.containers, s.accel)
-	return t.each(func(m *machine) (string, error) {
-		if err := errors.Join(m.start(), m.await(ctx, "", "docker version")); err != nil {
-			return "", err
-		}
-		const describe = `. /etc/os-release; echo "Debian $VERSION_ID, Linux $(uname -r | cut -d- -f1), Docker $(docker version -f '{{.Server.Version}}' | cut -d+ -f1)"`
-		text, err := m.run(ctx, describe)
-		m.versions = strings.TrimSpace(text) + ", " + m.firewall
-		return "", err
-	}).err("boot")
-}
 
 // reboot restarts the machine, and returns when it answers again.
 func (m *machine) reboot(ctx context.Context) error {

@@ -17,6 +17,7 @@ type machine struct {
 	name     string
 	suite    string // Debian release
 	firewall string // ufw or firewalld
+	docker   bool   // the disk has a Docker Engine
 	addr     string
 	mac      string
 	image    string // directory that image.sh has made
@@ -32,9 +33,30 @@ func (m *machine) makeImage(ctx context.Context, mirror string) error {
 		return nil
 	}
 	say("install Debian %s with %s, once", m.suite, m.firewall)
-	_, err := output(exec.CommandContext(ctx, "tests/hosts/image.sh", m.suite, m.firewall, mirror, m.image))
+	args := []string{m.suite, m.firewall, mirror, "http://" + relayAddr, m.image}
+	if m.docker {
+		args = append(args, "docker.io", "restic", "rsync")
+		if m.suite != "bookworm" {
+			args = append(args, "docker-cli")
+		}
+	}
+	if !m.site.containers {
+		args = append(args, "linux-image-cloud-amd64", "apparmor")
+	}
+	_, err := output(exec.CommandContext(ctx, "tests/hosts/image.sh", args...))
 	return err
 }
+
+// boot switches the machine on with a fresh disk, and waits until it has started.
+func (m *machine) boot(ctx context.Context) error {
+	if err := m.start(); err != nil {
+		return err
+	}
+	return m.await(ctx, "", booted)
+}
+
+// booted succeeds when all units have started or failed.
+const booted = "systemctl is-system-running --wait | grep -E 'running|degraded'"
 
 // start switches the machine on. It ends with this process.
 func (m *machine) start() error {
@@ -78,6 +100,7 @@ func (m *machine) off() {
 	if m.process == nil {
 		return
 	}
+	m.disconnect()
 	_ = syscall.Kill(-m.process.Process.Pid, syscall.SIGTERM)
 	select {
 	case <-m.ended:
@@ -85,6 +108,11 @@ func (m *machine) off() {
 		_ = syscall.Kill(-m.process.Process.Pid, syscall.SIGKILL)
 		<-m.ended
 	}
+}
+
+// disconnect closes the test's shared SSH connection.
+func (m *machine) disconnect() {
+	_ = m.site.command(context.Background(), "ssh", "-F", m.site.sshConfig(), "-O", "exit", m.name).Run() // there may be none
 }
 
 // run runs a command on the machine and returns what it prints.

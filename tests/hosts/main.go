@@ -21,6 +21,7 @@ import (
 type options struct {
 	hosts      []string
 	containers bool
+	keep       bool
 	upgrade    bool
 	release    string
 	cache      string
@@ -50,8 +51,9 @@ func main() {
 func parseFlags(args []string) (options, error) {
 	var opt options
 	flags := flag.NewFlagSet("hosts", flag.ContinueOnError)
-	hosts := flags.String("hosts", "bookworm-ufw,trixie-ufw,trixie-firewalld", "three `hosts`, each a release of Debian and a firewall")
+	hosts := flags.String("hosts", "bookworm-ufw,trixie-ufw,trixie-firewalld", "three `hosts`, each a release of Debian and a firewall; with -docker at the end, it has an engine")
 	flags.BoolVar(&opt.containers, "containers", false, "systemd containers instead of virtual machines: much faster, but they share this machine's kernel")
+	flags.BoolVar(&opt.keep, "keep", false, "run no test: keep the machines up until Ctrl-C, for commands by hand")
 	flags.BoolVar(&opt.upgrade, "upgrade", false, "only the upgrade of a release")
 	flags.StringVar(&opt.release, "release", "71dcfa0", "`commit` of the version that is upgraded")
 	flags.StringVar(&opt.cache, "cache", "", "`directory` for disks (default: orch/hosts in the user's cache directory)")
@@ -60,7 +62,7 @@ func parseFlags(args []string) (options, error) {
 		return opt, err
 	}
 	opt.hosts = strings.Split(*hosts, ",")
-	if len(opt.hosts) != 3 {
+	if len(opt.hosts) != 3 && !opt.keep {
 		err := fmt.Errorf("-hosts %s: the README's commands are for three", *hosts)
 		fmt.Fprintln(os.Stderr, err)
 		return opt, err
@@ -83,8 +85,13 @@ func run(ctx context.Context, opt options) (err error) {
 	}
 	defer func() { err = errors.Join(err, s.close()) }()
 	t := &trial{site: s, results: make(map[string]map[string]string)}
-	if err := t.boot(ctx); err != nil {
+	if err := s.boot(ctx); err != nil {
 		return err
+	}
+	if opt.keep {
+		fmt.Print(s.usage())
+		<-ctx.Done()
+		return nil
 	}
 	err = t.run(ctx, opt)
 	fmt.Print(t.table())

@@ -4,13 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
+
+	"github.com/orch-dev/orch/tests/debian"
 )
 
 // clientAddr is the address of the test, which is the machines' client and gateway.
@@ -27,7 +32,11 @@ type site struct {
 	containers bool   // instead of machines
 	accel      string // QEMU's accelerator
 	patience   time.Duration
+	mirror     string // of Debian
+	relay      *relay
 	machines   []*machine
+	laptop     *machine
+	user       *machine // the laptop, as its user sees it
 }
 
 // sweep removes what killed runs have left.
@@ -50,42 +59,105 @@ func sweep() {
 	}
 }
 
-// newSite makes the network of hosts such as trixie-ufw, which are called n1, n2 and so on.
+// newSite makes the network of hosts such as trixie-ufw, which are called n1, n2 and so on, and of the laptop.
 func newSite(ctx context.Context, opt options) (*site, error) {
 	s := &site{netns: prefix + strconv.Itoa(os.Getpid()), containers: opt.containers, patience: opt.patience}
 	s.work = filepath.Join(os.TempDir(), s.netns)
+	for i, host := range opt.hosts {
+		s.machines = append(s.machines, s.newMachine(fmt.Sprintf("n%d", i+1), i+1, host, opt.cache))
+	}
+	s.laptop = s.newMachine(laptopName, 100, strings.TrimSuffix(opt.hosts[0], "-docker"), opt.cache)
+	s.user = &machine{name: "me", site: s}
 	if err := os.Mkdir(s.work, 0o700); err != nil {
 		return nil, err
 	}
-	for i, host := range opt.hosts {
-		suite, firewall, _ := strings.Cut(host, "-")
-		s.machines = append(s.machines, &machine{
-			name: fmt.Sprintf("n%d", i+1), suite: suite, firewall: firewall, image: filepath.Join(opt.cache, host), site: s,
-			addr: fmt.Sprintf("10.77.0.%d", i+1), mac: fmt.Sprintf("52:54:00:77:00:%02x", i+1),
-		})
+	if err := errors.Join(s.connect(ctx), s.writeAccess()); err != nil {
+		return nil, errors.Join(err, s.close())
 	}
+	return s, nil
+}
+
+func (s *site) newMachine(name string, number int, host, cache string) *machine {
+	kind, docker := strings.CutSuffix(host, "-docker")
+	suite, firewall, _ := strings.Cut(kind, "-")
+	image := host + ".vm"
+	if s.containers {
+		image = host + ".container"
+	}
+	return &machine{
+		name: name, suite: suite, firewall: firewall, docker: docker, image: filepath.Join(cache, image), site: s,
+		addr: fmt.Sprintf("10.77.0.%d", number), mac: fmt.Sprintf("52:54:00:77:00:%02x", number),
+	}
+}
+
+// all returns the machines and the laptop.
+func (s *site) all() []*machine { return append(slices.Clone(s.machines), s.laptop) }
+
+// connect makes the network, and starts the relay in it.
+func (s *site) connect(ctx context.Context) (err error) {
 	script := `ip netns add $NET
 		ip -n $NET link set lo up
 		ip -n $NET link add br0 type bridge
 		ip -n $NET addr add ` + clientAddr + `/24 dev br0
-		ip -n $NET link set br0 up`
+		ip -n $NET link set br0 address 52:54:00:77:00:fe up`
 	if !s.containers {
-		for _, m := range s.machines {
+		for _, m := range s.all() {
 			script += fmt.Sprintf("\nip -n $NET tuntap add %[1]s mode tap\nip -n $NET link set %[1]s master br0 up", m.name)
 		}
 	}
 	if err := s.script(ctx, script); err != nil {
-		return nil, errors.Join(err, s.close())
+		return err
 	}
-	return s, s.writeAccess()
+	if s.mirror, err = debian.Mirror(ctx); err != nil {
+		return err
+	}
+	if s.relay, err = newRelay(s.mirror); err != nil {
+		return err
+	}
+	listener, err := listenIn(s.netns, relayAddr)
+	if err != nil {
+		return err
+	}
+	go func() { _ = http.Serve(listener, s.relay) }() // until the process ends
+	return nil
+}
+
+// boot makes the disks and starts all machines. The laptop's user can then log in to the others.
+func (s *site) boot(ctx context.Context) error {
+	for _, m := range s.all() { // one after the other: they download the same packages
+		if err := m.makeImage(ctx, s.mirror); err != nil {
+			return err
+		}
+	}
+	s.accel = "tcg"
+	if !s.containers && kvmWorks(ctx, s.laptop.image) {
+		s.accel = "kvm"
+	}
+	say("boot %d machines and a laptop (containers: %t, otherwise with %s)", len(s.machines), s.containers, s.accel)
+	if err := each(s.all(), func(m *machine) error { return m.boot(ctx) }); err != nil {
+		return err
+	}
+	if err := s.equipLaptop(ctx); err != nil {
+		return err
+	}
+	return each(s.machines, func(m *machine) error { return m.admitLaptop(ctx) })
+}
+
+// each runs f for the machines at the same time.
+func each(machines []*machine, f func(m *machine) error) error {
+	errs := make([]error, len(machines))
+	var all sync.WaitGroup
+	for i, m := range machines {
+		all.Go(func() { errs[i] = f(m) })
+	}
+	all.Wait()
+	return errors.Join(errs...)
 }
 
 // close removes all that the site has made.
 func (s *site) close() error {
-	for _, m := range s.machines {
-		_ = s.command(context.Background(), "ssh", "-F", s.sshConfig(), "-O", "exit", m.name).Run() // the shared connection
-		m.off()
-	}
+	s.user.disconnect()
+	_ = each(s.all(), func(m *machine) error { m.off(); return nil })
 	return errors.Join(exec.Command("ip", "netns", "del", s.netns).Run(), os.RemoveAll(s.work))
 }
 
@@ -94,17 +166,18 @@ func (s *site) command(ctx context.Context, name string, args ...string) *exec.C
 	return exec.CommandContext(ctx, "ip", append([]string{"netns", "exec", s.netns, name}, args...)...)
 }
 
-// environment is that of scripts: NET and WORK, and the machines' scp in PATH.
+// environment is that of scripts: NET and WORK, and the commands of writeAccess in PATH.
 func (s *site) environment() []string {
 	return append(os.Environ(), "NET="+s.netns, "WORK="+s.work, "PATH="+s.work+":"+os.Getenv("PATH"))
 }
 
 func (s *site) sshConfig() string { return filepath.Join(s.work, "ssh_config") }
 
-// writeAccess makes the machines known to SSH by their names, also to the command scp of docs.
+// writeAccess makes the machines known to SSH by their names. It writes the commands of usage, and the scp of docs.
 func (s *site) writeAccess() error {
 	var config strings.Builder
-	for _, m := range s.machines {
+	fmt.Fprintf(&config, "Host me\n\tUser me\n\tHostName %s\n\tIdentityFile %s\n", s.laptop.addr, filepath.Join(s.laptop.image, "key"))
+	for _, m := range s.all() {
 		fmt.Fprintf(&config, "Host %s\n\tHostName %s\n\tIdentityFile %s\n", m.name, m.addr, filepath.Join(m.image, "key"))
 	}
 	fmt.Fprintf(&config, `Host *
@@ -118,11 +191,24 @@ func (s *site) writeAccess() error {
 	ServerAliveCountMax 10
 	ControlMaster auto
 	ControlPersist yes
-	ControlPath %s/%%h
+	ControlPath %s/%%n.ssh
 `, s.work)
-	scp := fmt.Sprintf("#!/bin/sh\nexec ip netns exec %s /usr/bin/scp -q -F %s \"$@\"\n", s.netns, s.sshConfig())
-	return errors.Join(os.WriteFile(s.sshConfig(), []byte(config.String()), 0o600),
-		os.WriteFile(filepath.Join(s.work, "scp"), []byte(scp), 0o755))
+	repository, err := os.Getwd()
+	if err != nil {
+		return err
+	}
+	errs := []error{os.WriteFile(s.sshConfig(), []byte(config.String()), 0o600)}
+	for name, script := range map[string]string{
+		"on":  `[ ! -t 0 ] || terminal=-t; exec ip netns exec $NET ssh -F $WORK/ssh_config $terminal "$@"`,
+		"scp": `exec ip netns exec $NET /usr/bin/scp -q -F $WORK/ssh_config "$@"`,
+		"push": `cd "$REPOSITORY"
+			[ ! -e bin/orch ] || $WORK/on laptop install /dev/stdin /usr/local/bin/orch <bin/orch
+			tar -c --ignore-failed-read dist examples | $WORK/on me 'rm -rf dist examples && tar -x'`,
+	} {
+		script = fmt.Sprintf("#!/bin/sh -e\nNET=%s WORK=%s REPOSITORY=%q\n%s\n", s.netns, s.work, repository, script)
+		errs = append(errs, os.WriteFile(filepath.Join(s.work, name), []byte(script), 0o755))
+	}
+	return errors.Join(errs...)
 }
 
 // kvmWorks reports whether KVM runs this kernel: nested virtualization may not.
