@@ -12,12 +12,14 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cliflag"
 	"github.com/orch-dev/orch/cmd/orch/internal/httpcmd"
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
+	"github.com/orch-dev/orch/cmd/orch/internal/setup"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
 func newClusterCommand(c *cli.Daemon) *cobra.Command {
 	return cli.NewGroup("cluster", "Manage the cluster: settings, backup and recovery", "",
+		setup.NewCreateCommand(c, checkNewNodes), setup.NewCertifyCommand(c),
 		newClusterInspectCommand(c), newClusterUpdateCommand(c), newRotateGossipKeyCommand(c),
 		newClusterBackupCommand(c), newClusterBackupKeyCommand(c), newClusterRestoreCommand(c), newClusterRecoverCommand(c))
 }

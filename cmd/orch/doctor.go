@@ -6,10 +6,12 @@ import (
 	"io"
 	"slices"
 	"text/tabwriter"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
+	"github.com/orch-dev/orch/cmd/orch/internal/retry"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
 	"github.com/orch-dev/orch/cmd/orch/internal/top"
 	"github.com/orch-dev/orch/pkg/api"
@@ -35,17 +37,12 @@ that mends it, and a section of the on-call page.`,
 			if err := checkAlone(cmd, c, s); err != nil {
 				return err
 			}
-			answers, err := gather(cmd, c, s, api.CallDiagnose, api.CallAskDiagnose, &api.Empty{})
+			findings, err := diagnose(cmd, c, s)
 			if err != nil {
 				return err
 			}
-			problems, err := askProblems(cmd, c, s, answers)
-			if err != nil {
-				return err
-			}
-			findings := doctor.WithProblems(doctor.Judge(answers), problems)
 			if l.Format == "table" {
-				err = printFindings(cmd.OutOrStdout(), findings)
+				err = printFindings(cmd.OutOrStdout(), findings, true)
 			} else {
 				err = l.Print(cmd.OutOrStdout(), findings, nil, nil, nil)
 			}
@@ -58,6 +55,38 @@ that mends it, and a section of the on-call page.`,
 	l.DefineFormat(cmd)
 	s.flags(cmd, true)
 	return cmd
+}
+
+func diagnose(cmd *cobra.Command, c *cli.Daemon, s *scope) ([]doctor.Finding, error) {
+	answers, err := gather(cmd, c, s, api.CallDiagnose, api.CallAskDiagnose, &api.Empty{})
+	if err != nil {
+		return nil, err
+	}
+	problems, err := askProblems(cmd, c, s, answers)
+	if err != nil {
+		return nil, err
+	}
+	return doctor.WithProblems(doctor.Judge(answers), problems), nil
+}
+
+// checkNewNodes is the doctor at the end of a setup, which prints only faults. It repeats a failed check, because
+// nodes need a moment to learn of a new one.
+func checkNewNodes(cmd *cobra.Command, c *cli.Daemon) error {
+	for attempt := 1; ; attempt++ {
+		findings, err := diagnose(cmd, c, &scope{all: true})
+		if err != nil {
+			return err
+		}
+		failed := doctor.Worst(findings) == doctor.Fail
+		if failed && attempt < 4 && retry.Pause(cmd.Context(), 2*time.Second) == nil {
+			continue
+		}
+		if err := printFindings(cmd.OutOrStdout(), findings, false); err != nil || !failed {
+			return err
+		}
+		fmt.Fprintln(cmd.ErrOrStderr(), "orch: the machines are set up, but a check fails: fix the fault above, and run `orch doctor`")
+		return cli.ExitError(1)
+	}
 }
 
 // askProblems returns the problems that `orch top` shows, within the scope. Without a manager, a node knows
@@ -115,12 +144,14 @@ func checkAlone(cmd *cobra.Command, c *cli.Daemon, s *scope) error {
 	return err
 }
 
-// printFindings prints each finding with its advice, and the number of findings by level.
-func printFindings(out io.Writer, findings []doctor.Finding) error {
+// printFindings prints the findings with their advice, and the number of findings by level.
+func printFindings(out io.Writer, findings []doctor.Finding, withOK bool) error {
 	count := make(map[doctor.Level]int)
 	t := tabwriter.NewWriter(out, 0, 0, 3, ' ', 0)
 	for _, f := range findings {
-		count[f.Level]++
+		if count[f.Level]++; f.Level == doctor.OK && !withOK {
+			continue
+		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", f.Node, f.Level, f.Check, f.Found)
 		if f.Do != "" {
 			fmt.Fprintf(t, "\t\t\t  -> %s\n\t\t\t     see %s\n", f.Do, f.See)

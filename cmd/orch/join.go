@@ -8,6 +8,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/input"
 )
 
 // joinHelp takes a role and a token.
@@ -22,10 +23,16 @@ func newJoinCommand(c *cli.Daemon) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "join TOKEN@HOST:PORT",
 		Short: "Join a cluster as a worker or manager",
-		Long:  "Join a cluster as a worker or manager, depending on the token. To get a token, run\norch join-token on a manager.",
+		Long:  "Join a cluster as a worker or manager, depending on the token. To get a token, run\norch join-token on a manager. With - instead of the token, it is read from standard input, and does\nnot show in the process list.",
 		Args:  cli.ExactArgs(1, "a join token, which `orch join-token worker` prints on a manager"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req.Token = args[0]
+			if req.Token = args[0]; req.Token == "-" {
+				token, err := cli.ReadInput(cmd.InOrStdin(), "-", input.MaxText)
+				if err != nil {
+					return err
+				}
+				req.Token = string(token)
+			}
 			res, err := cli.Call(cmd, c, api.CallJoin, req)
 			if err != nil {
 				return err

@@ -5,11 +5,13 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/cliflag"
+	"github.com/orch-dev/orch/cmd/orch/internal/setup"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
 func newNodeCommand(c *cli.Daemon) *cobra.Command {
 	return cli.NewGroup("node", "Manage nodes", "Manage nodes. The name self stands for the node that the command talks to.",
+		setup.NewAddCommand(c, checkNewNodes),
 		newNodeListCommand(c),
 		newNodeInspectCommand(c),
 		newNodeTasksCommand(c), newNodeUpdateCommand(c),

@@ -166,7 +166,7 @@ var rules = map[string]rule{
 
 	// The command line talks to a daemon, and knows nothing of what runs in one.
 	"cmd/orch": {
-		ours: append(commandLine("addresscmd", "attach", "cli", "cliflag", "contexts", "converge", "filter", "fit", "httpcmd", "humanize", "inspect", "jobcmd", "logs", "notifycmd", "retry", "specflags", "stackfiles", "table", "templates", "terminal", "top", "volumecmd"),
+		ours: append(commandLine("addresscmd", "attach", "cli", "cliflag", "contexts", "converge", "filter", "fit", "httpcmd", "humanize", "inspect", "jobcmd", "logs", "notifycmd", "retry", "setup", "specflags", "stackfiles", "table", "templates", "terminal", "top", "volumecmd"),
 			"pkg/node", "pkg/api", "pkg/backup", "pkg/compose", "pkg/docker", "pkg/docker/builds", "pkg/docker/images", "pkg/dockerview", "pkg/doctor", "pkg/input", "pkg/lab", "pkg/overview", "pkg/pki", "pkg/rpc", "pkg/seal", "pkg/ui"),
 		outside: []string{"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/docker/go-units", "github.com/google/renameio", "golang.org/x/term"},
 	},
@@ -189,6 +189,7 @@ var rules = map[string]rule{
 	"cmd/orch/internal/packages":   {ours: commandLine("remote")},
 	"cmd/orch/internal/remote":     {outside: []string{"golang.org/x/term"}},
 	"cmd/orch/internal/retry":      {ours: []string{"pkg/api"}},
+	"cmd/orch/internal/setup":      {ours: append(commandLine("cli", "contexts", "humanize", "packages", "remote", "retry", "terminal"), "pkg/api", "pkg/input", "pkg/pki"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/specflags":  {ours: append(commandLine("cliflag"), "pkg/api", "pkg/compose"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/stackfiles": {ours: append(commandLine("cli"), "pkg/api", "pkg/compose", "pkg/input"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/table":      {ours: commandLine("filter", "fit", "humanize", "templates", "terminal"), outside: []string{"github.com/spf13"}},

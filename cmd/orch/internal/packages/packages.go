@@ -157,6 +157,9 @@ func (s *Source) list(names []string) error {
 // String returns the location.
 func (s *Source) String() string { return s.location }
 
+// Files lists the packages. Only For is sure to read their content.
+func (s *Source) Files() []File { return slices.Clone(s.files) }
+
 // Has reports whether there is a package of this format and architecture.
 func (s *Source) Has(format Format, arch string) bool { return s.find(format, arch) != nil }
 

@@ -77,13 +77,16 @@ func (h *Host) Run(ctx context.Context, script string, stdin io.Reader) (stdout 
 	return stdout, nil
 }
 
+// Lock is the file that RunToEnd holds with flock while its script runs.
+const Lock = "/run/lock/orch-setup"
+
 // RunToEnd is like Run, for a script that must not stop half-way: the script continues on the machine if the
 // connection breaks or ctx ends. Such scripts wait for each other, also across connections. The script shows in
 // the process list, and its output is returned only in a *ScriptError.
 func (h *Host) RunToEnd(ctx context.Context, script string) error {
 	// The output goes to an unlinked file, because a write to a broken connection would end the script.
 	_, err := h.Run(ctx, `log=$(mktemp); exec 3>"$log" 4<"$log"; rm "$log"
-setsid -w flock -o /run/lock/orch-setup sh -ec `+Quote(script)+` >&3 2>&3 3>&- 4<&- </dev/null ||
+setsid -w flock -o `+Lock+` sh -ec `+Quote(script)+` >&3 2>&3 3>&- 4<&- </dev/null ||
 	{ status=$?; cat <&4 >&2; exit $status; }`, nil)
 	return err
 }

@@ -1,0 +1,163 @@
+package setup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/orch-dev/orch/cmd/orch/internal/cli"
+	"github.com/orch-dev/orch/cmd/orch/internal/contexts"
+	"github.com/orch-dev/orch/cmd/orch/internal/remote"
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+// NewCreateCommand returns `orch cluster create`.
+func NewCreateCommand(c *cli.Daemon, doctor Doctor) *cobra.Command {
+	n := &creation{run: run{daemon: c}, doctor: doctor}
+	cmd := n.define(&cobra.Command{
+		Use:   "create MACHINE...",
+		Short: "Set up machines over ssh, and make a cluster of them",
+		Long: `Set up machines over ssh, and make a cluster of them. The first three become managers; with fewer
+machines, only the first. This computer gets a context for the cluster, which goes through ssh.
+
+` + machinesHelp,
+		Example: "  orch cluster create root@192.0.2.1 root@192.0.2.2 root@192.0.2.3\n  orch cluster create --name staging --package ./dist --yes admin@staging",
+	}, n.create)
+	cmd.Flags().StringVar(&n.name, "name", "", "`name` of the new context (default "+defaultContext+")")
+	cmd.Flags().StringVar(&n.pool, "pool", "", "address pool, `CIDR`, of tasks and virtual IPs, as in orch init")
+	cmd.Flags().Uint16Var(&n.vxlanPort, "vxlan-port", api.OverlayPort, "UDP `port` of VXLAN between nodes, as in orch init")
+	return cmd
+}
+
+type creation struct {
+	run
+	doctor     Doctor
+	name, pool string
+	vxlanPort  uint16
+
+	store *contexts.Store
+	// stored: the context exists, from an earlier run.
+	stored bool
+}
+
+func (n *creation) create(ctx context.Context, destinations []string) (err error) {
+	if err := n.checkFlags(); err != nil {
+		return err
+	}
+	given, err := n.lookAt(ctx, destinations)
+	if err != nil {
+		return err
+	}
+	s, err := n.situation(given)
+	if err != nil {
+		return err
+	}
+	p, err := n.decide(ctx, s)
+	if err != nil {
+		return err
+	}
+	if apply, err := n.confirm(ctx, p); !apply {
+		return err
+	}
+	if err := n.prepare(ctx, p); err != nil {
+		return err
+	}
+	if err := n.found(ctx, p); err != nil {
+		return err
+	}
+	if err := n.grow(ctx, p); err != nil {
+		return err
+	}
+	if err := n.store.Use(n.name); err != nil {
+		return err
+	}
+	n.progress("all nodes", "orch doctor")
+	if err := n.doctor(n.cmd, n.daemon); err != nil {
+		return err
+	}
+	fmt.Fprintf(n.out, "The cluster is ready, and %s is the current context. Next: orch deploy\n", n.name)
+	return nil
+}
+
+func (n *creation) checkFlags() (err error) {
+	if n.cmd.Flags().Changed("host") || n.cmd.Flags().Changed("context") {
+		return errors.New("a new cluster gets a new context: leave out --host and --context, and name the context with --name")
+	}
+	if n.store, err = contexts.Home(); err != nil {
+		return err
+	}
+	if err := n.store.Check(cmp.Or(n.name, defaultContext)); err != nil {
+		return err
+	}
+	if _, err := netip.ParsePrefix(cmp.Or(n.pool, api.DefaultPool)); err != nil {
+		return fmt.Errorf("--pool %q: give an IPv4 network, such as %s", n.pool, api.DefaultPool)
+	}
+	return nil
+}
+
+// situation chooses the context's name, and finds out whether the run continues an earlier one. It does so only if
+// the first machine's cluster has no other nodes than the given machines, and has a context here or awaits one.
+func (n *creation) situation(given []*machine) (_ *situation, err error) {
+	first := given[0].facts
+	if n.name, n.stored, err = chooseContext(n.store, n.name, first.Cluster); err != nil {
+		return nil, err
+	}
+	// The daemon's client is made at the first call, from this flag.
+	if err := n.cmd.Flags().Set("context", n.name); err != nil {
+		return nil, err
+	}
+	switch {
+	case n.stored:
+		s, err := n.existing(given)
+		if err != nil {
+			return nil, err
+		}
+		if at := slices.IndexFunc(s.machines, func(m *machine) bool { return m.host == nil }); at >= 0 {
+			return nil, fmt.Errorf("%s: it is already in a cluster, with the node %s: to add machines to that cluster, run `orch --context %s node add`",
+				given[0].name, s.machines[at].name, n.name)
+		}
+		return s, nil
+	case first.Unfinished && first.Cluster != "" && first.Daemon != nil && first.Daemon.Nodes == 1:
+		return &situation{cluster: first.Cluster, machines: arrange(first.Cluster, []api.NodeEntry{{Node: first.Daemon.Node}}, given)}, nil
+	}
+	return &situation{machines: given}, nil
+}
+
+// found creates the cluster and its context, unless an earlier run has.
+func (n *creation) found(ctx context.Context, p *plan) error {
+	first := p.changes[0]
+	if first.creates {
+		n.progress(first.name, "create the cluster")
+		err := first.host.RunToEnd(ctx, fmt.Sprintf("touch %s\n%s init --advertise-addr %s --pool=%s --vxlan-port %d >/dev/null || { rm %[1]s; exit 1; }",
+			unfinishedFile, localOrch, first.addr, remote.Quote(n.pool), n.vxlanPort))
+		if err != nil {
+			return err
+		}
+	}
+	if n.stored {
+		if err := n.remember(p); err != nil {
+			return err
+		}
+	} else {
+		n.progress("this computer", "store the context "+n.name)
+		access, err := requestAdmin(ctx, first.host)
+		if err != nil {
+			return err
+		}
+		access.SSH = p.destinations()
+		if err := n.store.Save(n.name, access); err != nil {
+			return err
+		}
+	}
+	return sideBySide(p.changes, func(c *change) (err error) {
+		if c.creates || c.facts.Unfinished {
+			_, err = c.host.Run(ctx, "rm -f "+unfinishedFile, nil)
+		}
+		return err
+	})
+}

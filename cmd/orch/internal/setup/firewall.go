@@ -1,0 +1,138 @@
+package setup
+
+import (
+	"fmt"
+	"net/netip"
+	"regexp"
+	"strings"
+
+	"github.com/orch-dev/orch/cmd/orch/internal/remote"
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+// firewall is a machine's own firewall. VXLAN and published ports need no rule: orch's eBPF programs take these
+// packets before the firewall sees them.
+type firewall struct {
+	// UFW, Firewalld and IPTables are set if these filter incoming packets.
+	UFW, Firewalld, IPTables bool
+	// Chains are the other input chains of nftables that drop packets, as "FAMILY TABLE CHAIN".
+	Chains []string
+	// Open lists the addresses that have orch's rules already.
+	Open []netip.Addr
+}
+
+// Plain iptables and nftables have no command that stores a rule. A unit of systemd adds the rules from rulesFile
+// at each boot, and whenever the firewall's own unit loads its rules.
+const (
+	rulesFile = "/etc/orch/firewall.sh"
+	rulesUnit = `[Unit]
+Description=Firewall rules for the other nodes of orch
+After=nftables.service netfilter-persistent.service iptables.service
+Before=orch.service
+PartOf=nftables.service netfilter-persistent.service iptables.service
+ReloadPropagatedFrom=nftables.service netfilter-persistent.service iptables.service
+
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=/bin/sh ` + rulesFile + `
+ExecReload=/bin/sh ` + rulesFile + `
+
+[Install]
+WantedBy=multi-user.target
+`
+)
+
+// lookAtFirewall is a part of lookScript. The tables of iptables and firewalld show in nftables too.
+const lookAtFirewall = `if ufw status | grep -q '^Status: active'; then
+	echo firewall ufw
+	ufw show added | sed 's/^/rule /'
+elif firewall-cmd -q --state; then
+	echo firewall firewalld
+	firewall-cmd --list-all-zones | sed 's/^/rule /'
+elif iptables -S INPUT | grep -qE 'DROP|REJECT'; then
+	echo firewall iptables
+fi
+nft list ruleset | awk '
+	$1 == "table" { table = $2 " " $3; skip = $2 != "ip" && $2 != "inet" || $3 == "firewalld" || $3 == "orch" }
+	$1 == "chain" { chain = $2; input = 0 }
+	/type filter hook input/ { input = !skip && table " " chain != "ip filter INPUT" }
+	input && /drop|reject/ { print "chain", table, chain; input = 0 }'
+sed 's/^/rule /' ` + rulesFile
+
+// openRule matches the last rule that allow adds for an address.
+var openRule = regexp.MustCompile(`(\d+\.\d+\.\d+\.\d+)[" ].*7946[:-]7948`)
+
+func (w *firewall) read(key, value string) {
+	switch key {
+	case "firewall":
+		w.UFW, w.Firewalld, w.IPTables = value == "ufw", value == "firewalld", value == "iptables"
+	case "chain":
+		w.Chains = append(w.Chains, value)
+	case "rule":
+		if m := openRule.FindStringSubmatch(value); m != nil {
+			if addr, err := netip.ParseAddr(m[1]); err == nil {
+				w.Open = append(w.Open, addr)
+			}
+		}
+	}
+}
+
+// String names the active firewalls. It returns "" if there is none.
+func (w *firewall) String() string {
+	var names []string
+	switch {
+	case w.UFW:
+		names = append(names, "ufw")
+	case w.Firewalld:
+		names = append(names, "firewalld")
+	case w.IPTables:
+		names = append(names, "iptables")
+	}
+	if len(w.Chains) > 0 {
+		names = append(names, "nftables")
+	}
+	return strings.Join(names, " and ")
+}
+
+// allow returns a script that opens orch's ports for peers, now and after a reboot. device has the node's address.
+func (w *firewall) allow(peers []netip.Addr, device string) string {
+	var commands, stored []string
+	if w.Firewalld {
+		commands = append(commands, "zone=$(firewall-cmd --get-zone-of-interface="+remote.Quote(device)+") || zone=$(firewall-cmd --get-default-zone)")
+	}
+	for _, peer := range peers {
+		for _, p := range nodePorts {
+			ports := strings.Replace(p.ports, "-", ":", 1)
+			switch {
+			case w.UFW: // before any rule that denies
+				commands = append(commands, fmt.Sprintf("ufw prepend allow from %s to any port %s proto %s comment orch", peer, ports, p.protocol))
+			case w.Firewalld: // without --reload, which would drop other programs' rules
+				add := fmt.Sprintf(`firewall-cmd --zone="$zone" --add-rich-rule='rule family=ipv4 source address=%s port port=%s protocol=%s accept'`, peer, p.ports, p.protocol)
+				commands = append(commands, add+" --permanent", add)
+			case w.IPTables:
+				rule := fmt.Sprintf("INPUT -s %s -p %s --dport %s -j ACCEPT", peer, p.protocol, ports)
+				stored = append(stored, fmt.Sprintf("iptables -w -C %s 2>/dev/null || iptables -w -I %[1]s", rule))
+			}
+			for _, chain := range w.Chains {
+				rule := remote.Quote(fmt.Sprintf("ip saddr %s %s dport %s accept", peer, p.protocol, p.ports))
+				stored = append(stored, fmt.Sprintf("nft list chain %s | grep -qF %s || nft insert rule %[1]s %[2]s", remote.Quote(chain), rule))
+			}
+		}
+	}
+	if len(stored) > 0 {
+		commands = append(commands, stored...) // a rule that fails is not stored
+		commands = append(commands, "mkdir -p /etc/orch",
+			"cat >/etc/systemd/system/orch-firewall.service <<'END'\n"+rulesUnit+"END",
+			"cat >>"+rulesFile+" <<'END'\n"+strings.Join(stored, "\n")+"\nEND",
+			"systemctl enable --now orch-firewall")
+	}
+	return strings.Join(commands, "\n")
+}
+
+// nodePorts are the ports of the API, gossip and WireGuard.
+var nodePorts = []struct{ protocol, ports string }{
+	{"tcp", fmt.Sprint(api.DefaultAPIPort)},
+	{"tcp", fmt.Sprint(api.GossipPort)},
+	{"udp", fmt.Sprint(api.GossipPort, "-", api.TunnelPort+1)},
+}

@@ -1,0 +1,246 @@
+// Package setup makes machines into nodes over ssh: `orch cluster create` and `orch node add`.
+//
+// A run looks at all machines, plans, asks, and applies. The plan follows from the machines' facts alone, so a
+// repeated run continues an interrupted one without a record of its progress.
+package setup
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/orch-dev/orch/cmd/orch/internal/packages"
+	"github.com/orch-dev/orch/cmd/orch/internal/remote"
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+// wantedManagers is the least number of managers that survives the loss of one.
+const wantedManagers = 3
+
+// machine is a node of the cluster, or a machine that is to become one.
+type machine struct {
+	// name is the ssh destination, or the host name of a node without one.
+	name string
+	node *api.NodeEntry // nil for a new machine
+	// host and facts are nil for a node that ssh does not reach.
+	host     *remote.Host
+	facts    *facts
+	contacts map[netip.Addr]contact // nil without a probe
+}
+
+func (m *machine) down() bool { return m.node != nil && m.node.State != api.NodeReady }
+
+func (m *machine) hostname() string {
+	if m.node != nil {
+		return m.node.Hostname
+	}
+	return m.facts.Hostname
+}
+
+// situation is everything that a plan depends on.
+type situation struct {
+	// cluster is the cluster's ID. Without one, the first machine creates the cluster.
+	cluster string
+	// machines has the nodes first, and then the new machines.
+	machines []*machine
+	offered  []packages.File
+	network  netip.Prefix // invalid: choose one
+	// noPromotion keeps the number of managers.
+	noPromotion bool
+}
+
+// plan is what a run will change.
+type plan struct {
+	changes []*change // one for each machine
+	notes   []string
+}
+
+// change is the part of a plan for one machine.
+type change struct {
+	*machine
+	addr netip.Addr
+	// steps prepare the machine. After them it creates the cluster or joins it, and may be promoted.
+	steps                    []step
+	creates, joins, promoted bool
+}
+
+// step either runs a script or installs a package of orch.
+type step struct {
+	title   string
+	script  string
+	install *packages.File
+}
+
+// plan decides what to change, or returns all reasons why nothing may be changed.
+func (s *situation) plan() (*plan, error) {
+	if err := s.refusals(); err != nil {
+		return nil, err
+	}
+	addrs, err := chooseAddresses(s.machines, s.network)
+	if err != nil {
+		return nil, err
+	}
+	p := &plan{}
+	var errs []error
+	for i, m := range s.machines {
+		c := &change{machine: m, addr: addrs[i], creates: i == 0 && s.cluster == ""}
+		c.joins = m.node == nil && !c.creates
+		if m.node == nil {
+			if err := p.addSoftware(c, s.offered); err != nil {
+				errs = append(errs, fmt.Errorf("%s: %w", m.name, err))
+			}
+		}
+		p.changes = append(p.changes, c)
+	}
+	for _, c := range p.changes {
+		p.openFirewall(c)
+	}
+	if !s.noPromotion {
+		p.promote()
+	}
+	p.advise()
+	return p, errors.Join(errs...)
+}
+
+func (p *plan) note(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(p.notes, text) {
+		p.notes = append(p.notes, text)
+	}
+}
+
+// addSoftware adds the steps after which the daemon runs.
+func (p *plan) addSoftware(c *change, offered []packages.File) error {
+	f := c.facts
+	install, lacking := f.missingPackages()
+	if len(install) > 0 {
+		c.steps = append(c.steps, step{title: "install " + commas(install), script: f.installScript(install)})
+	}
+	if len(lacking) > 0 {
+		p.note("%s lacks %s: backups and moves of volumes need restic, rsync and ssh.", c.name, commas(lacking))
+	}
+	if !f.EngineRuns {
+		c.steps = append(c.steps, step{title: "start the Docker Engine", script: startScript("docker")})
+	}
+	file, err := f.choosePackage(offered)
+	switch {
+	case err != nil:
+		return err
+	case older(file.Version, 0, 3):
+		return fmt.Errorf("orch %s is too old to be set up over ssh: give a package of 0.3 or newer", file.Version)
+	case !file.Holds(f.Version):
+		c.steps = append(c.steps, step{title: "install " + file.Name, install: file})
+	}
+	c.steps = append(c.steps, step{title: "start orch", script: startScript("orch")})
+	if len(p.changes) > 0 && p.changes[0].node != nil {
+		if version := p.changes[0].node.Info.OrchVersion; !file.Holds(version) {
+			p.note("The cluster runs orch %s, and the package has %s: `orch cluster upgrade` brings all nodes to one version.", version, file.Version)
+		}
+	}
+	return nil
+}
+
+// openFirewall opens a machine's firewall for the other machines. Rules between two nodes stay as they are.
+func (p *plan) openFirewall(c *change) {
+	var peers []netip.Addr
+	for _, other := range p.changes {
+		if other != c && (c.node == nil || other.node == nil) && (c.facts == nil || !slices.Contains(c.facts.Firewall.Open, other.addr)) {
+			peers = append(peers, other.addr)
+		}
+	}
+	switch {
+	case len(peers) == 0:
+	case c.facts == nil:
+		p.note("The node %s is not reached by ssh. If it has a firewall, open TCP 2377 and 7946 and UDP 7946 to 7948 there for %s.", c.hostname(), commas(peers))
+	case c.facts.Firewall.String() != "":
+		wall, device := &c.facts.Firewall, ""
+		if at := slices.IndexFunc(c.facts.Addresses, func(a address) bool { return a.IP == c.addr }); at >= 0 {
+			device = c.facts.Addresses[at].Device
+		}
+		c.steps = append(c.steps, step{title: fmt.Sprintf("open orch's ports in %s for %s", wall, commas(peers)), script: wall.allow(peers, device)})
+	}
+}
+
+// promote chooses managers, new machines first. It chooses none unless there will be three that work: two managers
+// fail more often than one.
+func (p *plan) promote() {
+	missing := wantedManagers
+	var fresh, workers []*change
+	for _, c := range p.changes {
+		switch {
+		case c.creates || c.node != nil && c.node.Role == api.RoleManager:
+			missing--
+		case c.node == nil:
+			fresh = append(fresh, c)
+		case !c.down():
+			workers = append(workers, c)
+		}
+	}
+	switch candidates := append(fresh, workers...); {
+	case missing > len(candidates):
+		p.note("With fewer than three managers, the cluster cannot be changed while one is down. `orch node add` makes three when there are three machines.")
+	case missing > 0:
+		for _, c := range candidates[:missing] {
+			c.promoted = true
+		}
+	}
+}
+
+func (p *plan) advise() {
+	for _, c := range p.changes {
+		if c.node != nil {
+			continue
+		}
+		if isPublic(c.addr) && len(p.changes) > 1 {
+			p.note("The nodes use public addresses. Traffic between tasks is not encrypted, except in networks that are marked as encrypted.")
+		}
+		if c.facts.Ahead.Abs() > maxSkew {
+			p.note("The clock of this computer differs from the machines' clocks. From an hour on, certificates are refused.")
+		}
+	}
+}
+
+// titles describes all that happens to the machine.
+func (c *change) titles() (titles []string) {
+	for _, s := range c.steps {
+		titles = append(titles, s.title)
+	}
+	switch {
+	case c.creates:
+		return append(titles, "create the cluster, as its first manager")
+	case c.joins && c.promoted:
+		return append(titles, "join as a manager")
+	case c.joins:
+		return append(titles, "join as a worker")
+	case c.promoted:
+		return append(titles, "become a manager")
+	}
+	return titles
+}
+
+func (p *plan) empty() bool {
+	return !slices.ContainsFunc(p.changes, func(c *change) bool { return len(c.titles()) > 0 })
+}
+
+// print shows the machines that change, and the notes.
+func (p *plan) print(out io.Writer) {
+	for _, c := range p.changes {
+		titles := c.titles()
+		if len(titles) == 0 {
+			continue
+		}
+		about := []string{c.hostname(), c.addr.String()}
+		if f := c.facts; c.node == nil {
+			about = append(about, f.SystemName, "Linux "+f.Kernel, f.Arch)
+			if f.Engine != "" {
+				about = append(about, "Docker "+f.Engine)
+			}
+		}
+		fmt.Fprintf(out, "%s (%s)\n  %s\n", c.name, commas(about), strings.Join(titles, "\n  "))
+	}
+	if len(p.notes) > 0 && !p.empty() {
+		fmt.Fprintf(out, "\n%s\n", strings.Join(p.notes, "\n"))
+	}
+}
