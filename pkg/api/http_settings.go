@@ -259,6 +259,9 @@ func (c FileClass) Hidden() bool {
 	return c == ClassCertificate || c == ClassDoorKey || c == ClassRelease
 }
 
+// HasEvents reports whether users see events of the class's files. Certificates have events, although they are hidden.
+func (c FileClass) HasEvents() bool { return c == ClassCertificate || !c.Hidden() }
+
 // ACMEAccount is the cluster's account at an ACME authority. The key stays the same for all authorities.
 type ACMEAccount struct {
 	Key       []byte `json:"key"`                 // PEM

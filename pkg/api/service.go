@@ -144,6 +144,14 @@ type ServiceSpec struct {
 	PreStartStep *PreStartStep `json:"preStartStep,omitempty"`
 }
 
+// ServedByAllNodes reports whether every node forwards clients to the service, by a port or a host name.
+func (s *ServiceSpec) ServedByAllNodes() bool {
+	return len(s.HTTP) > 0 || slices.ContainsFunc(s.Ports, func(p Port) bool { return !p.Host })
+}
+
+// TrimForRun removes the settings that a task of `orch run` does not get.
+func (s *ServiceSpec) TrimForRun() { s.Ports, s.HTTP, s.Backups, s.Task.Hooks = nil, nil, nil, nil }
+
 // EndpointMode is what a service's DNS names resolve to.
 type EndpointMode string
 

@@ -2,7 +2,6 @@ package change
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -20,7 +19,7 @@ func checkEncryption(snap *api.Snapshot, specs []api.ServiceSpec) error {
 			continue
 		}
 		nodes, why := find.Candidates(snap, spec), "can run it"
-		if len(spec.HTTP) > 0 || slices.ContainsFunc(spec.Ports, func(p api.Port) bool { return !p.Host }) {
+		if spec.ServedByAllNodes() {
 			nodes, why = find.Nodes(snap), "can run it or forward its clients"
 		}
 		var lacking []string

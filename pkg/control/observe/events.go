@@ -117,7 +117,7 @@ func eventsOf(snap *api.Snapshot, deltas []store.Delta, now time.Time) *api.Even
 			case c.Network != nil:
 				event.Name, event.Stack = c.Network.Name, c.Network.Stack
 				networkEvents(before.Network, &c, emit)
-			case c.File != nil && c.File.Class != api.ClassDoorKey && c.File.Class != api.ClassRelease: // users know nothing of these files
+			case c.File != nil && c.File.Class.HasEvents():
 				event.Kind, event.Name, event.Stack = api.Kind(c.File.Class), c.File.Name, c.File.Stack
 				fileEvents(before.File, &c, emit)
 			}

@@ -21,8 +21,7 @@ func (s *Server) Run(ctx context.Context, req *api.RunTaskRequest) (*api.OpenedR
 		if len(file.Services) != 1 {
 			return nil, api.Errorf(api.CodeInvalid, "a run needs one service of the compose file, not %d", len(file.Services))
 		}
-		spec := &file.Services[0]
-		spec.Ports, spec.HTTP, spec.Backups, spec.Task.Hooks = nil, nil, nil, nil // a run gets none
+		file.Services[0].TrimForRun()
 		if err := file.ValidateRun(); err != nil {
 			return nil, err
 		}

@@ -16,8 +16,7 @@ func (j *judge) deploy(req *api.DeployRequest) {
 // runFile judges the part of a compose file that `orch run -c` sends.
 func (j *judge) runFile(file *api.DeployRequest) {
 	for i := range file.Services {
-		s := &file.Services[i]
-		s.Ports, s.HTTP, s.Backups, s.Task.Hooks = nil, nil, nil, nil // a run gets none
+		file.Services[i].TrimForRun()
 	}
 	if j.stack(file.Stack); j.owns(file.Stack) {
 		j.composeFile(file)

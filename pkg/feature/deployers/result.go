@@ -37,7 +37,7 @@ func (j *judge) changedService(old, next *api.Service, after *api.Snapshot) {
 		if old != nil && !j.ownsService(old) {
 			j.refuse("remove the service %s", old.Spec.Name)
 		}
-	case next.Stack == "" && next.Spec.Name == api.DoorServiceName: // follows the routes
+	case followsRoutes(next):
 	case old != nil && reflect.DeepEqual(old.Spec, next.Spec):
 	case !j.ownsService(next):
 		j.refuse("change the service %s", next.Spec.Name)
@@ -50,19 +50,4 @@ func (j *judge) changedService(old, next *api.Service, after *api.Snapshot) {
 func scaledOrRestarted(old, next api.ServiceSpec) bool {
 	old.Replicas, old.Task.Forced = next.Replicas, next.Task.Forced
 	return reflect.DeepEqual(old, next)
-}
-
-// lostPeers refuses to take away the server of a forward_auth. Its name could then mean a service of another stack.
-func (j *judge) lostPeers(after *api.Snapshot) {
-	for _, svc := range api.Sorted(after.Services) {
-		if !j.ownsService(svc) || len(svc.Spec.HTTP) == 0 {
-			continue
-		}
-		before := newJudge(j.user, j.snap)
-		if before.forwardAuth(&svc.Spec, peersIn(j.snap, svc.Stack)); before.err() == nil {
-			done := j.about(svc.Spec.Name)
-			j.forwardAuth(&svc.Spec, peersIn(after, svc.Stack))
-			done()
-		}
-	}
 }

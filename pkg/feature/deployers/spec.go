@@ -46,9 +46,7 @@ var defaultCaps = []string{"AUDIT_WRITE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "FS
 	"SETFCAP", "SETGID", "SETPCAP", "SETUID", "SYS_CHROOT"}
 
 func (j *judge) task(t *api.TaskSpec) {
-	if t.Door {
-		j.refuse("run orch's own program")
-	}
+	j.notTheProxy(t)
 	for i := range t.Mounts {
 		j.mount(&t.Mounts[i])
 	}

@@ -1,45 +1,23 @@
 package deployers
 
 import (
-	"cmp"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// firstFreePort is the lowest port that a deployer may publish without a grant.
-const firstFreePort = 1024
-
-// ports allows the ports that neither the system, nor orch, nor another stack has.
-func (j *judge) ports(ports []api.Port) {
-	for _, p := range ports {
-		if p.Published != 0 && (p.Published < firstFreePort || j.clusterPort(p.Published) || j.othersPublish(p)) {
-			j.need(api.GrantPort.Of(strconv.Itoa(int(p.Published))), "publish port %d, which is reserved or in use", p.Published)
-		}
-	}
+// followsRoutes reports whether a service is the front door, which any change of routes may create or change.
+func followsRoutes(svc *api.Service) bool {
+	return svc.Stack == "" && svc.Spec.Name == api.DoorServiceName
 }
 
-func (j *judge) clusterPort(port uint16) bool {
-	c := j.snap.Cluster
-	used := []uint16{api.GossipPort, api.TunnelPort, api.TunnelPort + 1, cmp.Or(c.VXLANPort, api.OverlayPort)}
-	if c.UI != nil {
-		used = append(used, c.UI.Port)
+// notTheProxy refuses a task that would get the certificates and passwords of all routes.
+func (j *judge) notTheProxy(t *api.TaskSpec) {
+	if t.Door {
+		j.refuse("run orch's own program")
 	}
-	for _, n := range j.snap.Nodes {
-		used = append(used, n.APIPort, n.GossipPort)
-	}
-	return slices.Contains(used, port)
-}
-
-// othersPublish ignores addresses and nodes: a port for one address would take clients from a port for all.
-func (j *judge) othersPublish(p api.Port) bool {
-	same := func(o api.Port) bool { return o.Published == p.Published && o.Protocol == p.Protocol }
-	return slices.ContainsFunc(j.others(), func(svc *api.Service) bool {
-		return slices.ContainsFunc(svc.Ports, same) || slices.ContainsFunc(svc.Spec.Ports, same)
-	})
 }
 
 func (j *judge) routes(s *api.ServiceSpec, peers []*api.ServiceSpec) {
@@ -139,4 +117,19 @@ func peersIn(snap *api.Snapshot, stack string) (peers []*api.ServiceSpec) {
 		}
 	}
 	return peers
+}
+
+// lostPeers refuses to take away the server of a forward_auth. Its name could then mean a service of another stack.
+func (j *judge) lostPeers(after *api.Snapshot) {
+	for _, svc := range api.Sorted(after.Services) {
+		if !j.ownsService(svc) || len(svc.Spec.HTTP) == 0 {
+			continue
+		}
+		before := newJudge(j.user, j.snap)
+		if before.forwardAuth(&svc.Spec, peersIn(j.snap, svc.Stack)); before.err() == nil {
+			done := j.about(svc.Spec.Name)
+			j.forwardAuth(&svc.Spec, peersIn(after, svc.Stack))
+			done()
+		}
+	}
 }
