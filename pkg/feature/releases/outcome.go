@@ -78,7 +78,11 @@ func (s stored) judged(snap *api.Snapshot, tasks map[api.ServiceID][]*api.Task, 
 	worst := verdict{outcome: api.ReleaseSucceeded}
 	for _, svc := range find.Services(snap, s.Labels[labelStack]) {
 		v := s.judge(snap, svc, tasks[svc.ID], now)
-		if again = earlier(again, v.again); severity[v.outcome] > severity[worst.outcome] {
+		if v.outcome == api.ReleaseSucceeded {
+			v.why = s.warning(svc.Update)
+		}
+		again = earlier(again, v.again)
+		if severity[v.outcome] > severity[worst.outcome] || v.outcome == worst.outcome && worst.why == "" {
 			worst = v
 			if v.why != "" {
 				worst.why = shortened(svc.Spec.Name + ": " + v.why)
@@ -89,6 +93,14 @@ func (s stored) judged(snap *api.Snapshot, tasks map[api.ServiceID][]*api.Task, 
 		return s, again
 	}
 	return s.with(worst), again
+}
+
+// warning returns the figures of an update of this release that has served clients worse; "" if there is none.
+func (s stored) warning(u *api.UpdateStatus) string {
+	if u == nil || u.Verdict == nil || u.StartedAt.Before(s.CreatedAt) {
+		return ""
+	}
+	return u.Verdict.Why
 }
 
 // judge returns the release's outcome for a service. A service that the release has not changed counts only

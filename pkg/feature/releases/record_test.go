@@ -89,6 +89,15 @@ func TestOutcomes(t *testing.T) {
 			c.do(deploy(service("web", "slow")))
 			c.do(steer(api.SteerPause))
 		}, []string{"2 slow: in progress"}},
+		"clients fail": {func(c *cluster) {
+			c.start(deploy(service("web", "web:2")))
+			svc := *c.snap().ServiceByName("shop_web")
+			svc.Update = new(*svc.Update)
+			svc.Update.Verdict = &api.Verdict{Why: "40% of the requests fail", Errors: true}
+			c.commit(api.Change{Service: &svc})
+			c.run(time.Minute)
+			c.do(deploy(service("new", "new:1"), service("web", "web:2")))
+		}, []string{"2 web:2: succeeded: shop_web: 40% of the requests fail", "3 new:1: succeeded"}},
 		"superseded": {func(c *cluster) {
 			c.start(deploy(service("web", "web:2")))
 			c.do(deploy(service("web", "web:3")))
