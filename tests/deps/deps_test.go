@@ -187,7 +187,7 @@ var rules = map[string]rule{
 	"cmd/orch/internal/jobcmd":     {ours: append(commandLine("cli", "filter", "fit", "humanize", "logs", "retry", "table"), "pkg/api", "pkg/overview", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/notifycmd":  {ours: append(commandLine("cli", "filter", "fit", "humanize", "table", "terminal"), "pkg/api"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/packages":   {ours: commandLine("remote")},
-	"cmd/orch/internal/remote":     {outside: []string{"golang.org/x/term"}},
+	"cmd/orch/internal/remote":     {ours: []string{"pkg/plain"}, outside: []string{"golang.org/x/term"}},
 	"cmd/orch/internal/retry":      {ours: []string{"pkg/api"}},
 	"cmd/orch/internal/setup":      {ours: append(commandLine("cli", "contexts", "humanize", "packages", "remote", "retry", "terminal"), "pkg/api", "pkg/input", "pkg/pki"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/specflags":  {ours: append(commandLine("cliflag"), "pkg/api", "pkg/compose"), outside: []string{"github.com/spf13"}},

@@ -8,10 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"os/exec"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/orch-dev/orch/pkg/plain"
 )
 
 // shell is an ssh process whose remote end evaluates one request for each line of its input. A response ends with
@@ -85,12 +88,13 @@ func (s *shell) exchange(ctx context.Context, request string, input []byte) (str
 		// A failed write shows as a missing response.
 		go func() { _, _ = s.stdin.Write(append([]byte(oneLine.Replace(request)+"\n"), input...)) }()
 	}
+	show := !s.started && console.ask != nil // a login may wait for the user to touch a key, or to open a URL
 	messages := make(chan string, 1)
 	go func() {
-		text, _, _ := s.read(s.stderr)
+		text, _, _ := s.read(s.stderr, show)
 		messages <- text
 	}()
-	stdout, status, err := s.read(s.stdout)
+	stdout, status, err := s.read(s.stdout, false)
 	if err != nil {
 		// A jump host's process, or a shared connection, may keep standard error open. Closing ends the read.
 		var said string
@@ -110,8 +114,8 @@ func (s *shell) exchange(ctx context.Context, request string, input []byte) (str
 	return stdout, nil
 }
 
-// read returns the text before the next marker, and the number after it.
-func (s *shell) read(r *bufio.Reader) (text string, status int, err error) {
+// read returns the text before the next marker, and the number after it. With show, the user sees each line.
+func (s *shell) read(r *bufio.Reader, show bool) (text string, status int, err error) {
 	var all strings.Builder
 	for {
 		line, err := r.ReadString('\n')
@@ -120,6 +124,9 @@ func (s *shell) read(r *bufio.Reader) (text string, status int, err error) {
 		if found && err == nil && !strings.Contains(after, ";") {
 			status, _ = strconv.Atoi(strings.TrimSpace(after))
 			return all.String() + before, status, nil
+		}
+		if show {
+			fmt.Fprint(os.Stderr, plain.Visible(line))
 		}
 		if all.WriteString(line); err != nil {
 			return all.String(), 0, err

@@ -52,8 +52,9 @@ func (r *run) prepare(ctx context.Context, p *plan) error {
 			} else {
 				err = c.host.RunToEnd(ctx, s.script)
 			}
-			if err != nil {
-				r.progress(c.name, "failed to "+s.title)
+			if _, failed := errors.AsType[*remote.ScriptError](err); failed {
+				return fmt.Errorf("failed to %s on %w", s.title, err)
+			} else if err != nil {
 				return err
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/contexts"
 	"github.com/orch-dev/orch/cmd/orch/internal/remote"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/pki"
 )
 
 // NewCreateCommand returns `orch cluster create`.
@@ -94,10 +95,10 @@ func (n *creation) checkFlags() (err error) {
 	if err := n.store.Check(cmp.Or(n.name, defaultContext)); err != nil {
 		return err
 	}
-	if _, err := netip.ParsePrefix(cmp.Or(n.pool, api.DefaultPool)); err != nil {
-		return fmt.Errorf("--pool %q: give an IPv4 network, such as %s", n.pool, api.DefaultPool)
+	if pool, err := netip.ParsePrefix(cmp.Or(n.pool, api.DefaultPool)); err != nil || !pool.Addr().Is4() || pool.Bits() > 24 || pool != pool.Masked() {
+		return fmt.Errorf("--pool %q: give an IPv4 network of at least 256 addresses, such as %s", n.pool, api.DefaultPool)
 	}
-	return nil
+	return (&api.Cluster{VXLANPort: n.vxlanPort, LeaseTimeout: api.DefaultLease, CertificateLife: pki.DefaultLife}).ValidateSettings()
 }
 
 // situation chooses the context's name, and finds out whether the run continues an earlier one. It does so only if

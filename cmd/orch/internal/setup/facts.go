@@ -80,7 +80,7 @@ echo cluster $(grep -o '"clusterID": *"[^"]*' /var/lib/orch/node.json | cut -d '
 [ -e ` + unfinishedFile + ` ] && echo unfinished
 ip -o -4 address show up scope global | awk '{print "address", $4, $2}'
 sshd -T | grep -m 1 '^port '
-ss -Hlntup '( sport = :2377 or sport = :7946 or sport = :4789 )' | awk '{print "listener", $5, $7}'
+ss -Hlntup '( sport = :2377 or sport = :7946 )' | awk '{print "listener", $5, $7}'
 df -Pk /var/lib | awk 'NR == 2 {print "free", $4}'
 ` + lookAtFirewall + `
 echo time $(date +%s)`

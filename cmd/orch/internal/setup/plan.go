@@ -129,7 +129,7 @@ func (p *plan) addSoftware(c *change, offered []packages.File) error {
 	case err != nil:
 		return err
 	case older(file.Version, 0, 3):
-		return fmt.Errorf("orch %s is too old to be set up over ssh: give a package of 0.3 or newer", file.Version)
+		return fmt.Errorf("orch %s is too old to be set up over ssh: give a package of 0.3 or newer, after `orch cluster upgrade` if there is a cluster", file.Version)
 	case !file.Holds(f.Version):
 		c.steps = append(c.steps, step{title: "install " + file.Name, install: file})
 	}

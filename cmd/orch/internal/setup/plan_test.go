@@ -144,7 +144,7 @@ func TestRefusals(t *testing.T) {
 		"program apt-get":                                "it has no Docker Engine",
 		"engine-runs active\nlistener *:2377":            "it is a node of a Docker Swarm",
 		`listener [::]:7946 users:(("serf",pid=1,fd=3))`: "serf uses port 7946",
-		"listener 0.0.0.0:4789":                          "the kernel uses port 4789",
+		"listener 0.0.0.0:2377":                          "the kernel uses port 2377",
 		"free 2048":                                      "only 2 MiB are free",
 		"time 1100":                                      "its clock and that of root@n1 differ by 1m40s",
 		"hostname n1":                                    "root@n1 has the host name n1 too",
