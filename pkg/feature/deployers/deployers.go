@@ -8,7 +8,6 @@ package deployers
 
 import (
 	"context"
-	"path"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -24,8 +23,7 @@ func New() feature.Feature {
 func limit(m *feature.Manager, user *api.User, procedure string) (feature.Limits, error) {
 	rule, allowed := rules[procedure]
 	if !allowed || user.Scope == nil {
-		return nil, api.Errorf(api.CodeDenied, "user %s is a deployer, and may only work with its own stacks (%s is not among those procedures): ask an admin",
-			user.Name, path.Base(procedure))
+		return nil, api.Errorf(api.CodeDenied, "user %s is a deployer, and may only work with its own stacks: ask an admin to run this command", user.Name)
 	}
 	return &limits{m, user, rule}, nil
 }

@@ -106,7 +106,8 @@ func TestRequests(t *testing.T) {
 		{api.CallPlan.Path, &api.PlanRequest{SetService: &api.SetServiceRequest{Service: "blog_web"}}, denied},
 		{api.CallPlan.Path, &api.PlanRequest{Steer: &api.SteerRequest{Service: "blog_web"}}, unknown},
 		{api.CallPlan.Path, &api.PlanRequest{RemoveStacks: &api.RemoveStacksRequest{Stacks: []string{"blog"}}}, denied},
-		{api.CallWatchStack.Path, &api.StackRequest{}, denied},
+		{api.CallWatchStack.Path, &api.StackRequest{}, ok}, // as `orch service scale` waits
+		{api.CallWatchStack.Path, &api.StackRequest{Stack: "blog"}, denied},
 		{api.CallStackLogs.Path, &api.StackLogsRequest{Stack: "blog"}, denied},
 		{api.CallServiceLogs.Path, &api.ServiceLogsRequest{Service: "blog_web"}, unknown},
 		{api.CallWhy.Path, &api.WhyRequest{Name: "blog_web"}, unknown},
@@ -141,6 +142,9 @@ func TestResponsesHaveNoOtherStack(t *testing.T) {
 		api.CallFiles.Path:    &api.FileList{Files: []api.FileEntry{{Stack: "shop", UsedBy: both}, {Name: "blog"}}},
 		api.CallNetworks.Path: &api.NetworkList{Networks: []api.NetworkEntry{{Network: api.Network{Stack: "shop"}, UsedBy: both}, {Network: *snap.Networks["n"]}}},
 		api.CallInfo.Path:     &api.Info{Node: api.Node{Hostname: "shop", Info: api.NodeInfo{Volumes: []string{"blog_data"}}}},
+		api.CallWatchStack.Path: &api.StackStatus{
+			Services: []api.ServiceStatus{{Name: "shop_web"}, {Name: "blog_web"}, {Name: "blog_removed"}},
+		},
 		api.CallServices.Path: &api.ServiceList{
 			Services: []api.ServiceEntry{{Service: *snap.Services["shop_web"]}, {Service: *snap.Services["blog_web"]}},
 			Problems: []api.Problem{{Kind: api.KindService, Name: "blog_web"}},

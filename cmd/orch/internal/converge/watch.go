@@ -62,13 +62,19 @@ func (w *stackWatch) run(ctx context.Context, client *rpc.Client) error {
 			return nil
 		case verdict != nil:
 			return verdict
-		case api.CodeOf(err) == api.CodeInvalid:
+		case api.CodeOf(err) == api.CodeInvalid, deniedForGood(err):
 			return err
 		}
 		if err := retry.Pause(ctx, retry.Interval); err != nil {
 			return err
 		}
 	}
+}
+
+// deniedForGood reports whether the caller has no access, as opposed to a manager that may not forward calls yet.
+func deniedForGood(err error) bool {
+	e, ok := errors.AsType[*api.Error](err)
+	return ok && e.Code == api.CodeDenied && !e.NotDone
 }
 
 // assess returns nil to continue, errConverged at the goal, or why waiting longer is useless. The
