@@ -35,8 +35,11 @@ func isAwaitedStep(status *api.StackStatus, services []string, name string) bool
 
 // waitsForMigration says what becomes of a service whose migration has failed.
 func waitsForMigration(s api.ServiceStatus) string {
-	if !s.Update.Running() && !s.Update.Paused() {
+	switch {
+	case !s.Update.Running() && !s.Update.Paused():
 		return s.Name + " waits for it"
+	case s.Update.IsRollback():
+		return fmt.Sprintf("%s does not wait for it, and its rollback goes on: see `orch service ps %[1]s`", s.Name)
 	}
 	return fmt.Sprintf("%s waits for it and keeps its old version; `orch service rollback %s` ends that update", s.Name, s.Name)
 }
