@@ -104,7 +104,7 @@ func (s stored) warning(u *api.UpdateStatus) string {
 }
 
 // judge returns the release's outcome for a service. A service that the release has not changed counts only
-// while it is being updated.
+// while it is being updated, or if it is a failed job.
 func (s stored) judge(snap *api.Snapshot, svc *api.Service, tasks []*api.Task, now time.Time) verdict {
 	u := svc.Update
 	switch {
@@ -115,11 +115,22 @@ func (s stored) judge(snap *api.Snapshot, svc *api.Service, tasks []*api.Task, n
 	case u.Paused() || u.Running():
 		return verdict{outcome: api.ReleaseRunning}
 	case svc.UpdatedAt.Before(s.CreatedAt) && (u == nil || u.Since.Before(s.CreatedAt)):
-		return verdict{outcome: api.ReleaseSucceeded}
+		return judgeUnchanged(snap, svc, tasks)
 	case svc.Spec.Job != nil:
 		return judgeJob(snap, svc)
 	}
 	return judgeTasks(snap, svc, tasks, s.CreatedAt.Add(svc.Spec.Deadline()), now)
+}
+
+// judgeUnchanged fails a release that still has an earlier release's failed migration, as after the rollback of only
+// the service. Otherwise the release would be the next rollback's default, and that migration would run again.
+func judgeUnchanged(snap *api.Snapshot, svc *api.Service, tasks []*api.Task) verdict {
+	if svc.Spec.Job == nil && (svc.Spec.Mode.Job() || len(snap.Awaiting(svc)) > 0) {
+		if _, gaveUp := orchestrator.Ended(snap, svc, tasks); gaveUp {
+			return verdict{outcome: api.ReleaseFailed, why: "it has failed before, and would run again in a rollback to this release"}
+		}
+	}
+	return verdict{outcome: api.ReleaseSucceeded}
 }
 
 // judgeJob returns the outcome for a job with triggers. A release waits for it only if a service does.

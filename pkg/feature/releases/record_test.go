@@ -98,6 +98,13 @@ func TestOutcomes(t *testing.T) {
 			c.run(time.Minute)
 			c.do(deploy(service("new", "new:1"), service("web", "web:2")))
 		}, []string{"2 web:2: succeeded: shop_web: 40% of the requests fail", "3 new:1: succeeded"}},
+		"a failed job stays": {func(c *cluster) {
+			migrate := service("migrate", "bad")
+			migrate.Mode, migrate.Restart.Condition = api.ModeReplicatedJob, api.RestartNone
+			c.do(deploy(migrate, service("web", "web:2")))
+			c.do(steer(api.SteerRollback))
+		}, []string{"2 bad web:2: failed: shop_migrate: its tasks fail",
+			"3 web:1: failed: shop_migrate: it has failed before, and would run again in a rollback to this release"}},
 		"superseded": {func(c *cluster) {
 			c.start(deploy(service("web", "web:2")))
 			c.do(deploy(service("web", "web:3")))

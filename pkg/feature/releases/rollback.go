@@ -67,7 +67,8 @@ func (h history) target(req *api.RollBackStackRequest) (int, error) {
 			return at, nil
 		}
 	}
-	return 0, api.Errorf(api.CodeConflict, "stack %[1]s has no successful release before release %[2]d: choose one with --to (see `orch stack history %[1]s`)", req.Stack, present)
+	return 0, api.Errorf(api.CodeConflict, "stack %[1]s is at the state of release %[2]d, and has no successful release before it: choose one with --to (see `orch stack history %[1]s`)",
+		req.Stack, present)
 }
 
 func (b *rollback) warn(format string, args ...any) {

@@ -51,7 +51,7 @@ func TestDefaultTarget(t *testing.T) {
 	c.rollBack(0)
 	equal(t, "rollbacks", []string{"5 web:2 to 2: succeeded", "6 web:1 to 1: succeeded"}, c.history()[4:])
 	_, err := planRollback(c.snap(), &api.RollBackStackRequest{Stack: "shop"})
-	equal(t, "error", "stack shop has no successful release before release 1: choose one with --to (see `orch stack history shop`)", fmt.Sprint(err))
+	equal(t, "error", "stack shop is at the state of release 1, and has no successful release before it: choose one with --to (see `orch stack history shop`)", fmt.Sprint(err))
 }
 
 func TestRemovedSecret(t *testing.T) {
