@@ -50,6 +50,9 @@ func Parse(text string, zone *time.Location) (*Schedule, error) {
 
 func parseFields(fields []string) (*cronexpr.Expression, error) {
 	const weekday = 4
+	if len(fields) > 0 && strings.Contains(fields[0], "tz=") {
+		return nil, errors.New("the time zone belongs in the key timezone")
+	}
 	if len(fields) != 5 {
 		return nil, errors.New("it needs five fields: minute, hour, day of month, month and day of week")
 	}

@@ -71,6 +71,8 @@ func TestLatest(t *testing.T) {
 
 func TestRefusals(t *testing.T) {
 	for text, want := range map[string]string{
+		"CRON_TZ=Asia/Tokyo 0 9 * * *": "key timezone",
+
 		"": "five fields", "0 0 3 * * *": "five fields", "@reboot": "five fields", "61 * * * *": "minute", "*/0 * * * *": "interval", ", * * * *": "minute",
 		"0 22-2 * * *": "backwards", "0 0 * nov-feb *": "backwards", "0 0 * * fri-mon": "backwards", "0 0 30 2 *": "no such day",
 	} {
