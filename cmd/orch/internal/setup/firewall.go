@@ -39,7 +39,7 @@ ExecStart=/bin/sh ` + rulesFile + `
 ExecReload=/bin/sh ` + rulesFile + `
 
 [Install]
-WantedBy=multi-user.target
+WantedBy=multi-user.target nftables.service netfilter-persistent.service iptables.service
 `
 )
 
