@@ -21,7 +21,8 @@ func newClusterCommand(c *cli.Daemon) *cobra.Command {
 	return cli.NewGroup("cluster", "Manage the cluster: settings, backup and recovery", "",
 		setup.NewCreateCommand(c, checkNewNodes), setup.NewCertifyCommand(c),
 		newClusterInspectCommand(c), newClusterUpdateCommand(c), newRotateGossipKeyCommand(c),
-		newClusterBackupCommand(c), newClusterBackupKeyCommand(c), newClusterRestoreCommand(c), newClusterRecoverCommand(c))
+		newClusterBackupCommand(c), newClusterBackupKeyCommand(c), newClusterRestoreCommand(c), newClusterRecoverCommand(c),
+		newClusterUpgradeCommand(c))
 }
 
 func newClusterInspectCommand(c *cli.Daemon) *cobra.Command {

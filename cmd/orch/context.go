@@ -17,22 +17,34 @@ import (
 
 func newContextCommand(c *cli.Daemon) *cobra.Command {
 	return cli.NewGroup("context", "Manage contexts, to use clusters from other machines", `Manage contexts, to use clusters from machines that are not nodes. A context is created from a file
-that orch user add writes on a manager, and stored in ~/.orch. The context `+contexts.Local+` is the daemon
-on this machine. For a single command, choose with --context, `+cli.ContextVariable+` or --host.
+that orch user add writes on a manager, or through ssh, and stored in ~/.orch. The context `+contexts.Local+`
+is the daemon on this machine. For a single command, choose with --context, `+cli.ContextVariable+` or --host.
 
 In CI, set `+contexts.Variable+` to the content of the access file instead. Nothing is stored then.`,
 		newContextCreateCommand(), newContextListCommand(c), newContextUseCommand(), newContextShowCommand(c), newContextUpdateCommand(),
 		newContextRemoveCommand())
 }
 
+// contextFlags say where a new context comes from.
+type contextFlags struct {
+	from, user string
+	managers   []string
+	ssh        sshFlag
+}
+
 func newContextCreateCommand() *cobra.Command {
-	var from string
-	var managers []string
+	f := &contextFlags{}
 	cmd := &cobra.Command{
-		Use:     "create NAME --from FILE",
-		Short:   "Create a context",
-		Example: "  orch context create work --from alice.orch",
-		Args:    cli.ExactArgs(1, "a name for the context"),
+		Use:   "create NAME [--from FILE] [--ssh USER@HOST...]",
+		Short: "Create a context",
+		Long: `Create a context from an access file. With --ssh, the context connects through your ssh, so the
+managers' port need not be reachable from here.
+
+With --ssh alone, the command logs in to a manager as root or with sudo, and adds an admin for the
+context.`,
+		Example: `  orch context create work --from alice.orch
+  orch context create work --from alice.orch --ssh alice@a
+  orch context create work --ssh root@a root@b root@c`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name := args[0]
 			store, err := contexts.Home()
@@ -45,33 +57,63 @@ func newContextCreateCommand() *cobra.Command {
 			if _, err := os.Stat(store.File(name)); !errors.Is(err, os.ErrNotExist) {
 				return fmt.Errorf("context %s exists: remove it with `orch context rm %s`", name, name)
 			}
-			if from == "" {
-				return errors.New("give the file that `orch user add` wrote, for example --from alice.orch")
-			}
-			r, err := readAccess(cmd, from)
-			if err != nil {
-				return err
-			}
-			given, err := contexts.ParseManagers(managers)
-			if err != nil {
-				return err
-			}
-			if r.Learned == nil {
-				r.Learned = r.Managers
-			}
-			if len(given) > 0 {
-				r.Managers, r.Learned = given, []string{}
-			}
-			if err := store.Save(name, r); err != nil {
+			if err := f.create(cmd, store, args); err != nil {
 				return err
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "To use it for all commands, run `orch context use %s`; for one command, `orch --context %s ...`.\n", name, name)
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&from, "from", "", "access `file` from orch user add, - for standard input")
-	cmd.Flags().StringArrayVar(&managers, "manager", nil, "manager's address as seen from here, `HOST[:PORT]`, instead of the addresses in the file")
+	cmd.Flags().StringVar(&f.from, "from", "", "access `file` from orch user add, - for standard input")
+	cmd.Flags().StringArrayVar(&f.managers, "manager", nil, "manager's address as seen from here, `HOST[:PORT]`, instead of the addresses in the file")
+	cmd.Flags().StringVar(&f.user, "user", "", "`name` of the admin that --ssh alone adds (default: a new one)")
+	f.ssh.define(cmd, "a name for the context")
+	cmd.MarkFlagsMutuallyExclusive("from", "user")
 	return cmd
+}
+
+func (f *contextFlags) create(cmd *cobra.Command, store *contexts.Store, args []string) (err error) {
+	given, err := contexts.ParseManagers(f.managers)
+	if err != nil {
+		return err
+	}
+	hosts, err := f.ssh.hosts(args)
+	if err != nil {
+		return err
+	}
+	defer closeHosts(hosts)
+	var r *contexts.Access
+	switch {
+	case f.from != "":
+		r, err = readAccess(cmd, f.from)
+	case len(hosts) > 0:
+		var undo func()
+		r, undo, err = addAdmin(cmd.Context(), hosts, f.user)
+		defer func() {
+			if err == nil {
+				fmt.Fprintf(cmd.OutOrStdout(), "The context has the new admin %s.\n", r.User.Name)
+			} else if undo != nil {
+				undo()
+			}
+		}()
+	default:
+		err = errors.New("give the file that `orch user add` wrote, for example --from alice.orch, or a manager's machine, as in --ssh root@HOST")
+	}
+	if err != nil {
+		return err
+	}
+	if r.Learned == nil {
+		r.Learned = r.Managers
+	}
+	if len(given) > 0 {
+		r.Managers, r.Learned = given, []string{}
+	}
+	if len(hosts) > 0 {
+		if err := r.UseSSH(cmd.Context(), hosts); err != nil {
+			return err
+		}
+	}
+	return store.Save(args[0], r)
 }
 
 func readAccess(cmd *cobra.Command, file string) (*contexts.Access, error) {
@@ -87,29 +129,46 @@ func readAccess(cmd *cobra.Command, file string) (*contexts.Access, error) {
 
 func newContextUpdateCommand() *cobra.Command {
 	var managers []string
+	var ssh sshFlag
+	var direct bool
 	cmd := &cobra.Command{
-		Use:   "update CONTEXT --manager HOST[:PORT]",
-		Short: "Set the addresses that a context tries first",
+		Use:   "update CONTEXT [--manager HOST[:PORT]] [--ssh USER@HOST...]",
+		Short: "Set the addresses that a context tries first, or its machines for ssh",
 		Long: `Set the addresses that a context tries first. They replace those from an earlier --manager.
 A context also learns the addresses of the managers from each command, and tries them afterwards.
 
 Use this command if all managers were replaced while the context was not used, or to reach the
-cluster by a public name, a tunnel or a floating address.`,
-		Example: "  orch context update work --manager 192.0.2.7",
-		Args:    cli.ExactArgs(1, "the name of a context"),
+cluster by a public name, a tunnel or a floating address.
+
+--ssh replaces all machines that the context connects through.`,
+		Example: "  orch context update work --manager 192.0.2.7\n  orch context update work --ssh root@a root@b root@c",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			given, err := contexts.ParseManagers(managers)
+			given, errManagers := contexts.ParseManagers(managers)
+			hosts, errHosts := ssh.hosts(args)
+			store, errHome := contexts.Home()
+			if err := errors.Join(errManagers, errHosts, errHome); err != nil {
+				return err
+			}
+			if len(given)+len(hosts) == 0 && !direct {
+				return errors.New("give the address of a manager, for example --manager 192.0.2.7, or --ssh or --no-ssh")
+			}
+			next, err := store.Load(args[0])
 			if err != nil {
 				return err
 			}
-			if len(given) == 0 {
-				return errors.New("give the address of a manager, for example --manager 192.0.2.7")
+			if len(given) > 0 {
+				next.Give(given)
 			}
-			store, err := contexts.Home()
-			if err != nil {
-				return err
+			if direct {
+				next.SSH, next.LastSSH = nil, ""
+			} else if len(hosts) > 0 {
+				if err := next.UseSSH(cmd.Context(), hosts); err != nil {
+					return err
+				}
 			}
-			if err := store.Update(args[0], func(r *contexts.Access) { r.Give(given) }); err != nil {
+			if err := store.Update(args[0], func(r *contexts.Access) {
+				r.Managers, r.Learned, r.SSH, r.LastSSH = next.Managers, next.Learned, next.SSH, next.LastSSH
+			}); err != nil {
 				return err
 			}
 			fmt.Fprintln(cmd.OutOrStdout(), args[0])
@@ -117,6 +176,9 @@ cluster by a public name, a tunnel or a floating address.`,
 		},
 	}
 	cmd.Flags().StringArrayVar(&managers, "manager", nil, "manager's address as seen from here, `HOST[:PORT]`")
+	cmd.Flags().BoolVar(&direct, "no-ssh", false, "connect directly, not through ssh")
+	ssh.define(cmd, "the name of a context")
+	cmd.MarkFlagsMutuallyExclusive("ssh", "no-ssh")
 	return cmd
 }
 
@@ -140,7 +202,7 @@ func newContextListCommand(c *cli.Daemon) *cobra.Command {
 			if err != nil {
 				return nil, err
 			}
-			list = append(list, contextEntry{name, current == name, r.Cluster, r.User.Name, string(r.User.Role), r.Managers})
+			list = append(list, contextEntry{name, current == name, r.Cluster, r.User.Name, string(r.User.Role), r.Managers, r.Destinations()})
 		}
 		return list, nil
 	})
@@ -160,6 +222,7 @@ func contextTable(*table.Flags) table.Table[contextEntry] {
 			{Heading: "ROLE", Value: func(e *contextEntry) any { return e.Role }},
 			{Heading: "CLUSTER", Value: func(e *contextEntry) any { return humanize.ShortID(e.Cluster) }},
 			{Heading: "MANAGERS", Value: func(e *contextEntry) any { return strings.Join(e.Managers, ", ") }},
+			{Heading: "SSH", Value: func(e *contextEntry) any { return strings.Join(e.SSH, ", ") }},
 			{Heading: "CURRENT", Field: "Current", Value: func(e *contextEntry) any { return e.Current }, Hidden: true},
 		},
 		ID: func(e *contextEntry) string { return e.Name },
@@ -174,6 +237,7 @@ type contextEntry struct {
 	User     string   `json:"user,omitempty"`
 	Role     string   `json:"role,omitempty"`
 	Managers []string `json:"managers"`
+	SSH      []string `json:"ssh,omitempty"`
 }
 
 func newContextUseCommand() *cobra.Command {

@@ -24,6 +24,8 @@ type Client struct {
 	// maxAnswer limits an answer's messages, in bytes. 0: no limit, for managers, which are
 	// trusted and may have a large state.
 	maxAnswer int
+	// shared: two-way streams use the connection of the other calls.
+	shared bool
 }
 
 func (c *Client) options() []connect.ClientOption {

@@ -145,7 +145,8 @@ func HandleDuplex[Req any](m *Mux, procedure string, fn func(context.Context, *R
 }
 
 // OpenDuplex calls a procedure of HandleDuplex. The caller closes the stream. The stream has a
-// connection of its own: data that waits there for a slow receiver delays no other call.
+// connection of its own: data that waits there for a slow receiver delays no other call. A client with a
+// tunnel is the exception.
 func OpenDuplex[Req any](ctx context.Context, c *Client, procedure string, req *Req) (*Duplex, error) {
 	request, err := json.Marshal(req)
 	if err != nil {
@@ -164,7 +165,9 @@ func OpenDuplex[Req any](ctx context.Context, c *Client, procedure string, req *
 	d := &Duplex{send: stream.Send, receive: stream.Receive, close: func() {
 		cancel()
 		_ = stream.CloseResponse()
-		own.Close()
+		if own != c {
+			own.Close()
+		}
 	}}
 	if err := d.Send(&Frame{Data: request}); err != nil && !errors.Is(err, io.EOF) { // Receive returns the server's error
 		d.Close()
@@ -203,6 +206,9 @@ func Relay(ctx context.Context, client, server *Duplex) error {
 
 // alone returns a client of the same daemon for a single call.
 func (c *Client) alone() *Client {
+	if c.shared {
+		return c
+	}
 	own := newClient(c.dial)
 	transport := own.http.Transport.(*http.Transport)
 	transport.IdleConnTimeout = time.Second

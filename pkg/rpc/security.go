@@ -169,6 +169,10 @@ func dial(ctx context.Context, addr string, config *tls.Config) (net.Conn, error
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", addr, err)
 	}
+	return handshake(ctx, conn, addr, config)
+}
+
+func handshake(ctx context.Context, conn net.Conn, addr string, config *tls.Config) (net.Conn, error) {
 	secure := tls.Client(conn, config)
 	if err := secure.HandshakeContext(ctx); err != nil {
 		_ = conn.Close()
@@ -185,6 +189,10 @@ func dialAPI(ctx context.Context, addr string, config *tls.Config) (net.Conn, er
 	if err != nil {
 		return nil, err
 	}
+	return awaitGreeting(conn, addr)
+}
+
+func awaitGreeting(conn net.Conn, addr string) (net.Conn, error) {
 	_ = conn.SetReadDeadline(time.Now().Add(dialTimeout))
 	first := make([]byte, 1)
 	if _, err := conn.Read(first); err != nil {

@@ -30,6 +30,7 @@ type UserClient struct {
 	// Advice ends the error if no manager responds. Set it before the first call.
 	Advice string
 
+	tunnel   Tunnel // nil: direct connections
 	outdated atomic.Bool
 	managers atomic.Pointer[string]
 }
@@ -69,16 +70,29 @@ func NewUserClient(own *pki.Credentials, addrs []string) *UserClient {
 	return c
 }
 
-func (c *UserClient) connect(ctx context.Context, addrs []string, config *tls.Config) (net.Conn, error) {
+func (c *UserClient) connect(ctx context.Context, addrs []string, config *tls.Config) (conn net.Conn, err error) {
 	var refused atomic.Bool
-	conn, err := DialFirst(ctx, addrs, func(ctx context.Context, addr string) (net.Conn, error) {
-		conn, err := dialAPI(ctx, addr, config)
-		if Refused(err) {
-			refused.Store(true)
-			err = fmt.Errorf("%s refuses this user's certificate: it has expired, or the cluster's certificate authority was replaced since its last use; ask an admin for a new one (`orch user renew`)", addr)
+	explainRefusal := func(addr string, err error) error {
+		if !Refused(err) {
+			return err
 		}
-		return conn, err
-	})
+		refused.Store(true)
+		return fmt.Errorf("%s refuses this user's certificate: it has expired, or the cluster's certificate authority was replaced since its last use; ask an admin for a new one (`orch user renew`)", addr)
+	}
+	if c.tunnel != nil {
+		conn, err = c.tunnel(ctx, addrs, func(ctx context.Context, raw net.Conn, addr string) (net.Conn, error) {
+			conn, err := handshake(ctx, raw, addr, config)
+			if err == nil {
+				conn, err = awaitGreeting(conn, addr)
+			}
+			return conn, explainRefusal(addr, err)
+		})
+	} else {
+		conn, err = DialFirst(ctx, addrs, func(ctx context.Context, addr string) (net.Conn, error) {
+			conn, err := dialAPI(ctx, addr, config)
+			return conn, explainRefusal(addr, err)
+		})
+	}
 	if err != nil && c.Advice != "" && !refused.Load() {
 		err = fmt.Errorf("%w\n%s", err, c.Advice)
 	}

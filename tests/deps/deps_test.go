@@ -166,7 +166,7 @@ var rules = map[string]rule{
 
 	// The command line talks to a daemon, and knows nothing of what runs in one.
 	"cmd/orch": {
-		ours: append(commandLine("addresscmd", "attach", "cli", "cliflag", "contexts", "converge", "filter", "fit", "httpcmd", "humanize", "inspect", "jobcmd", "logs", "notifycmd", "retry", "setup", "specflags", "stackfiles", "table", "templates", "terminal", "top", "volumecmd"),
+		ours: append(commandLine("addresscmd", "attach", "cli", "cliflag", "contexts", "converge", "filter", "fit", "httpcmd", "humanize", "inspect", "jobcmd", "logs", "notifycmd", "packages", "remote", "retry", "setup", "specflags", "stackfiles", "table", "templates", "terminal", "top", "upgrade", "volumecmd"),
 			"pkg/node", "pkg/api", "pkg/backup", "pkg/compose", "pkg/docker", "pkg/docker/builds", "pkg/docker/images", "pkg/dockerview", "pkg/doctor", "pkg/input", "pkg/lab", "pkg/overview", "pkg/pki", "pkg/rpc", "pkg/seal", "pkg/ui"),
 		outside: []string{"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/docker/go-units", "github.com/google/renameio", "golang.org/x/term"},
 	},
@@ -176,7 +176,7 @@ var rules = map[string]rule{
 	"cmd/orch/internal/cli":        {ours: append(commandLine("cliflag", "contexts", "retry", "terminal"), "pkg/api", "pkg/compose", "pkg/input", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/cliflag":    {outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/clitest":    {ours: []string{"pkg/api", "pkg/overview", "pkg/pki", "pkg/rpc"}},
-	"cmd/orch/internal/contexts":   {ours: []string{"pkg/api", "pkg/input", "pkg/pki", "pkg/rpc"}, outside: []string{"github.com/google/renameio"}},
+	"cmd/orch/internal/contexts":   {ours: append(commandLine("remote"), "pkg/api", "pkg/input", "pkg/pki", "pkg/rpc"), outside: []string{"github.com/google/renameio"}},
 	"cmd/orch/internal/converge":   {ours: append(commandLine("cli", "cliflag", "humanize", "retry", "terminal"), "pkg/api", "pkg/overview", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/filter":     {outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/fit":        {pure: true},
@@ -196,6 +196,7 @@ var rules = map[string]rule{
 	"cmd/orch/internal/templates":  {ours: append(commandLine("fit"), "pkg/dockerview")},
 	"cmd/orch/internal/terminal":   {ours: []string{"pkg/plain"}, outside: []string{"golang.org/x/term"}},
 	"cmd/orch/internal/top":        {ours: append(commandLine("cli", "fit", "retry", "table", "terminal"), "pkg/api", "pkg/overview", "pkg/rpc"), outside: []string{"github.com/spf13", "golang.org/x/term"}},
+	"cmd/orch/internal/upgrade":    {ours: append(commandLine("humanize", "packages", "remote", "retry"), "pkg/api", "pkg/rpc"), outside: []string{"golang.org/x/sync"}},
 	"cmd/orch/internal/volumecmd":  {ours: append(commandLine("cli", "cliflag", "converge", "filter", "fit", "humanize", "inspect", "retry", "table", "templates", "terminal"), "pkg/api", "pkg/input", "pkg/overview", "pkg/plain", "pkg/rpc"), outside: []string{"github.com/spf13", "golang.org/x/crypto/ssh"}},
 }
 

@@ -123,6 +123,14 @@ func (c *Daemon) ContextUser() (name string, user api.User, ok bool) {
 	return c.opened.Name, c.opened.Access.User, true
 }
 
+// SSH returns the ssh destinations of the client's context: see contexts.Access.SSH.
+func (c *Daemon) SSH() map[string]string {
+	if c.opened == nil {
+		return nil
+	}
+	return c.opened.Access.SSH
+}
+
 // close stores the cluster's current managers in the context, and renews its certificate if that is due. It also
 // runs after a command that ends by an interrupt.
 func (c *Daemon) close(ctx context.Context, errOut io.Writer) {

@@ -28,8 +28,11 @@ type Access struct {
 	// Learned is the part of Managers that came from the cluster. The user has given the other addresses.
 	// It is nil in access files, and in contexts of older versions.
 	Learned []string `json:"learned,omitzero"`
-	// SSH maps a node's IP address in the cluster to its ssh destination. With an entry, all connections go through ssh.
+	// SSH maps a node's IP address in the cluster to its ssh destination. A machine that is no node has its
+	// destination as the key. With an entry, all connections go through ssh.
 	SSH map[string]string `json:"ssh,omitempty"`
+	// LastSSH is the destination that worked last. It is tried first, so that a dead machine delays only one command.
+	LastSSH string `json:"lastSSH,omitempty"`
 }
 
 func (r *Access) credentials() (*pki.Credentials, error) {
@@ -77,6 +80,9 @@ func Home() (*Store, error) {
 
 // File returns the path of a context's file.
 func (c *Store) File(name string) string { return filepath.Join(c.dir, "contexts", name+".json") }
+
+// BackupDir returns the directory for the backups that an upgrade takes.
+func (c *Store) BackupDir() string { return filepath.Join(c.dir, "backups") }
 
 func (c *Store) currentFile() string { return filepath.Join(c.dir, "context") }
 

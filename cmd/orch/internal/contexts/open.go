@@ -20,6 +20,7 @@ type Opened struct {
 	Access   *Access
 	own      *pki.Credentials
 	Client   *rpc.UserClient
+	tunnel   *tunnel // nil without ssh
 }
 
 // Renew stores a new certificate in the context if that is due, or if the cluster's certificate
@@ -60,12 +61,17 @@ func (o *Opened) LearnManagers() {
 	if len(current) == 0 || o.contexts == nil {
 		return
 	}
-	if next.learn(current); reflect.DeepEqual(&next, o.Access) {
+	learn := func(r *Access) {
+		if r.learn(current); o.tunnel != nil {
+			r.LastSSH = o.tunnel.lastUsed()
+		}
+	}
+	if learn(&next); reflect.DeepEqual(&next, o.Access) {
 		return
 	}
 	// A rename would also replace a read-only file, or a link to a file that something else manages.
 	if info, err := os.Lstat(o.contexts.File(o.Name)); err == nil && info.Mode().IsRegular() && info.Mode()&0o200 != 0 {
-		_ = o.update(func(r *Access) { r.learn(current) })
+		_ = o.update(learn)
 	}
 }
 
@@ -84,11 +90,30 @@ func (c *Store) Open(name string) (*Opened, error) {
 	if err != nil {
 		return nil, err
 	}
+	o, err := r.open(name)
+	if err != nil {
+		return nil, err
+	}
+	o.contexts = c
+	o.Client.Advice = fmt.Sprintf("no manager of context %s responds; if the managers have other addresses now, name one with `orch context update %s --manager HOST`", name, name)
+	if o.tunnel != nil {
+		o.Client.Advice = fmt.Sprintf("no manager of context %s responds through ssh; if the machines have other addresses now, name them with `orch context update %s --ssh DESTINATION...`", name, name)
+	}
+	return o, nil
+}
+
+// open makes a client for the managers.
+func (r *Access) open(name string) (*Opened, error) {
 	own, err := r.credentials()
 	if err != nil {
 		return nil, err
 	}
-	client := rpc.NewUserClient(own, r.Managers)
-	client.Advice = fmt.Sprintf("no manager of context %s responds; if the managers have other addresses now, name one with `orch context update %s --manager HOST`", name, name)
-	return &Opened{c, name, r, own, client}, nil
+	o := &Opened{Name: name, Access: r, own: own, Client: rpc.NewUserClient(own, r.Managers)}
+	if len(r.SSH) > 0 {
+		if o.tunnel, err = newTunnel(r); err != nil {
+			return nil, fmt.Errorf("context %s: %w", name, err)
+		}
+		o.Client.UseTunnel(o.tunnel.dial)
+	}
+	return o, nil
 }

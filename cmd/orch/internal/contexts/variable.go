@@ -8,7 +8,6 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/rpc"
 )
 
 const (
@@ -24,13 +23,12 @@ func OpenVariable() (*Opened, error) {
 	if err != nil {
 		return nil, err
 	}
-	own, err := r.credentials()
+	o, err := r.open(FromVariable)
 	if err != nil {
 		return nil, err
 	}
-	o := &Opened{Name: FromVariable, Access: r, own: own, Client: rpc.NewUserClient(own, r.Managers)}
 	o.Client.Advice = fmt.Sprintf("no manager in %s responds; if the managers have other addresses from here, name one with `orch user renew %s --manager HOST`", Variable, r.User.Name)
-	if now := time.Now(); now.After(own.Expires()) {
+	if now := time.Now(); now.After(o.own.Expires()) {
 		return nil, o.ending(now)
 	}
 	return o, nil

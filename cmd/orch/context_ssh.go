@@ -1,0 +1,72 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/orch-dev/orch/cmd/orch/internal/cli"
+	"github.com/orch-dev/orch/cmd/orch/internal/contexts"
+	"github.com/orch-dev/orch/cmd/orch/internal/remote"
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+// sshFlag is --ssh of the context commands. Arguments after the context's name are further destinations.
+type sshFlag struct{ destinations []string }
+
+func (f *sshFlag) define(cmd *cobra.Command, takes string) {
+	cmd.Flags().StringSliceVar(&f.destinations, "ssh", nil, "connect through ssh to these machines, `USER@HOST...`")
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if len(f.destinations) > 0 {
+			return cli.SomeArgs(takes)(cmd, args)
+		}
+		return cli.ExactArgs(1, takes)(cmd, args)
+	}
+}
+
+func (f *sshFlag) hosts(args []string) ([]*remote.Host, error) {
+	return parseHosts(slices.Concat(f.destinations, args[1:]))
+}
+
+func parseHosts(destinations []string) (hosts []*remote.Host, _ error) {
+	for _, destination := range destinations {
+		h, err := remote.Parse(destination)
+		if err != nil {
+			return nil, err
+		}
+		hosts = append(hosts, h)
+	}
+	return hosts, nil
+}
+
+func closeHosts(hosts []*remote.Host) {
+	for _, h := range hosts {
+		h.Close()
+	}
+}
+
+// addAdmin adds an admin on the first machine that is a manager. undo removes that user. Without a name, the user gets
+// a new one, so that no other machine's access ends.
+func addAdmin(ctx context.Context, hosts []*remote.Host, name string) (_ *contexts.Access, undo func(), _ error) {
+	if name == "" {
+		name = "ssh-" + strings.ToLower(rand.Text()[:6])
+	}
+	if err := api.ValidateName("user", name); err != nil {
+		return nil, nil, err
+	}
+	var failures []error
+	for _, h := range hosts {
+		out, err := h.Run(ctx, "orch --context default user add "+name+" --role admin --output -", nil)
+		if err == nil {
+			r, err := contexts.ParseAccess([]byte(out), "the output of "+h.String())
+			return r, func() { _, _ = h.Run(context.WithoutCancel(ctx), "orch --context default user rm "+name, nil) }, err
+		}
+		failures = append(failures, err)
+	}
+	return nil, nil, fmt.Errorf("add an admin on a manager: %w", errors.Join(failures...))
+}
