@@ -24,24 +24,44 @@ func (r *Access) UseSSH(ctx context.Context, hosts []*remote.Host) error {
 		}
 		trial.SSH[h.String()] = h.String()
 	}
-	o, err := trial.open("")
-	if err != nil {
-		return err
-	}
-	defer o.Client.Close()
-	list, err := rpc.Do(rpc.WithRead(ctx, api.ReadStale), o.Client.Client, api.CallNodes, &api.NodesRequest{})
+	nodes, err := trial.nodeAddresses(ctx)
 	if err != nil {
 		return fmt.Errorf("reach the cluster through ssh: %w", err)
 	}
 	r.SSH, r.LastSSH = map[string]string{}, ""
 	for _, h := range hosts {
 		key := h.String()
-		if at := slices.IndexFunc(list.Nodes, func(n api.NodeEntry) bool { return slices.Contains(addrs[h], n.Addr) }); at >= 0 {
-			key = list.Nodes[at].Addr.String()
+		if at := slices.IndexFunc(nodes, func(addr netip.Addr) bool { return slices.Contains(addrs[h], addr) }); at >= 0 {
+			key = nodes[at].String()
 		}
 		r.SSH[key] = h.String()
 	}
 	return nil
+}
+
+// nodeAddresses asks a manager for the nodes' addresses. A deployer may not list nodes, and gets the managers'.
+func (r *Access) nodeAddresses(ctx context.Context) (addrs []netip.Addr, _ error) {
+	o, err := r.open("")
+	if err != nil {
+		return nil, err
+	}
+	defer o.Client.Close()
+	list, err := rpc.Do(rpc.WithRead(ctx, api.ReadStale), o.Client.Client, api.CallNodes, &api.NodesRequest{})
+	switch {
+	case err == nil:
+		for _, n := range list.Nodes {
+			addrs = append(addrs, n.Addr)
+		}
+	case r.User.Role == api.UserDeployer && api.CodeOf(err) == api.CodeDenied:
+		for _, manager := range r.Managers {
+			if addr, err := netip.ParseAddrPort(manager); err == nil {
+				addrs = append(addrs, addr.Addr())
+			}
+		}
+	default:
+		return nil, err
+	}
+	return addrs, nil
 }
 
 // Destinations returns the ssh destinations, sorted.
