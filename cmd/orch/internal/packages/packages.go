@@ -160,24 +160,13 @@ func (s *Source) String() string { return s.location }
 // Files lists the packages. Only For is sure to read their content.
 func (s *Source) Files() []File { return slices.Clone(s.files) }
 
-// Has reports whether there is a package of this format and architecture.
-func (s *Source) Has(format Format, arch string) bool { return s.find(format, arch) != nil }
-
-func (s *Source) find(format Format, arch string) *File {
-	for i, f := range s.files {
-		if f.Format == format && f.Arch == arch {
-			return &s.files[i]
-		}
-	}
-	return nil
-}
-
 // For returns a package, checked against SHA256SUMS if the source has that file. Each package is read only once.
 func (s *Source) For(ctx context.Context, format Format, arch string) (*File, error) {
-	f := s.find(format, arch)
-	if f == nil {
+	at := slices.IndexFunc(s.files, func(f File) bool { return f.Format == format && f.Arch == arch })
+	if at < 0 {
 		return nil, fmt.Errorf("%s has no .%s package for %s: give --package a directory or URL that has one", s, format, arch)
 	}
+	f := &s.files[at]
 	if f.Content != nil {
 		return f, nil
 	}

@@ -42,7 +42,7 @@ func (s *situation) membership(f *facts) string {
 	case f.Cluster == "":
 		return ""
 	case f.Cluster != s.cluster:
-		return fmt.Sprintf("it is already in a cluster (%s): take it out with `orch leave` there, or get access to that cluster with `orch context create NAME --ssh`",
+		return fmt.Sprintf("it is already in a cluster (%s): take it out with `orch leave` there, or get access to that cluster with `orch context create NAME --ssh MACHINE`",
 			humanize.ShortID(f.Cluster))
 	case f.Daemon == nil:
 		return "it is in this cluster, but its daemon does not answer: run `systemctl start orch` there"
