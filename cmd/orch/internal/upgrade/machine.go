@@ -49,9 +49,10 @@ const (
 type Outcome string
 
 const (
-	Upgraded Outcome = "upgraded"
-	Restored Outcome = "put back"
-	Stuck    Outcome = "stuck" // the old version is not well either
+	Upgraded  Outcome = "upgraded"
+	Restored  Outcome = "put back"
+	Stuck     Outcome = "stuck"     // the old version is not well either
+	Untouched Outcome = "untouched" // the action did not begin
 )
 
 // Result is the end of an action.
@@ -61,9 +62,9 @@ type Result struct {
 }
 
 const (
-	workDir = "/var/lib/orch-upgrade"
-	// reconnectTime is how long a broken connection is retried, to learn the outcome of an action.
-	reconnectTime = time.Minute
+	workDir        = "/var/lib/orch-upgrade"
+	reconnectTime  = time.Minute
+	reconnectPause = 6 * time.Second // ufw's limit refuses the sixth connection in half a minute
 )
 
 //go:embed node.sh
@@ -118,35 +119,52 @@ func (m SSHMachine) Stage(ctx context.Context, facts *Facts, f *packages.File, l
 	}
 	settings := fmt.Sprintf("program=%s format=%s\ninstall_package() { sh -ec %s; }\n",
 		remote.Quote(facts.Program), facts.Format, remote.Quote(f.InstallScript(workDir+"/new")))
-	_, err = m.Run(ctx, fmt.Sprintf(`mkdir -p %[1]s; cd %[1]s
+	script := strings.ReplaceAll(nodeScript, "\r", "") // from a clone on Windows
+	return m.RunToEnd(ctx, fmt.Sprintf(`mkdir -p %[1]s; cd %[1]s
 rm -rf new; mv %s new || { rm -rf %[2]s; exit 1; }
-echo %d >lease; printf %%s %s >settings; cat >node.sh
-sh node.sh keep`, workDir, remote.Quote(uploaded), lease, remote.Quote(settings)), strings.NewReader(strings.ReplaceAll(nodeScript, "\r", "")))
-	return err
+echo %d >lease; printf %%s %s >settings; printf %%s %s >node.sh
+sh node.sh keep`, workDir, remote.Quote(uploaded), lease, remote.Quote(settings), remote.Quote(script)))
 }
 
 // Do implements Machine.
 func (m SSHMachine) Do(ctx context.Context, action Action, unlockKey string) (Result, error) {
 	// /run is in memory, and node.sh removes the key at its start.
-	if _, err := m.Run(ctx, "rm -f "+workDir+"/result; umask 077; cat >/run/orch-upgrade.key", strings.NewReader(unlockKey)); err != nil {
+	if err := reconnecting(ctx, func() error {
+		_, err := m.Run(ctx, "rm -f "+workDir+"/result; umask 077; cat >/run/orch-upgrade.key", strings.NewReader(unlockKey))
+		return err
+	}); err != nil {
+		return Result{Outcome: Untouched, Reason: err.Error()}, nil
+	}
+	if err := m.RunToEnd(ctx, "sh "+workDir+"/node.sh "+string(action)); err != nil && !errors.Is(err, remote.ErrBroken) {
 		return Result{}, err
 	}
-	err := m.RunToEnd(ctx, "sh "+workDir+"/node.sh "+string(action))
-	if errors.Is(err, remote.ErrBroken) {
-		for end := time.Now().Add(reconnectTime); err != nil && time.Now().Before(end) && retry.Pause(ctx, time.Second) == nil; {
-			err = m.awaitIdle(ctx)
+	var out string
+	err := reconnecting(ctx, func() (err error) {
+		if err = m.awaitIdle(ctx); err == nil {
+			out, err = m.Run(ctx, "rm -f /run/orch-upgrade.key; cat "+workDir+"/result 2>/dev/null || { echo the step did not finish >&2; exit 1; }", nil)
 		}
-	}
-	if err != nil {
-		return Result{}, err
-	}
-	out, err := m.Run(ctx, "rm -f /run/orch-upgrade.key; cat "+workDir+"/result 2>/dev/null || { echo the installation did not finish >&2; exit 1; }", nil)
+		return err
+	})
 	outcome, reason, _ := strings.Cut(out, "\n")
 	return Result{Outcome(outcome), strings.TrimSpace(reason)}, err
 }
 
 // Clean implements Machine.
 func (m SSHMachine) Clean(ctx context.Context) error {
-	_, err := m.Run(ctx, "rm -rf "+workDir, nil)
+	err := m.RunToEnd(ctx, "rm -rf "+workDir)
+	if errors.Is(err, remote.ErrBroken) { // perhaps long ago
+		err = m.RunToEnd(ctx, "rm -rf "+workDir)
+	}
 	return err
+}
+
+// reconnecting repeats do while the machine is out of reach, for at most reconnectTime.
+func reconnecting(ctx context.Context, do func() error) error {
+	for end := time.Now().Add(reconnectTime); ; {
+		err := do()
+		lost := errors.Is(err, remote.ErrBroken) || errors.Is(err, remote.ErrUnreachable)
+		if !lost || time.Now().After(end) || retry.Pause(ctx, reconnectPause) != nil {
+			return err
+		}
+	}
 }

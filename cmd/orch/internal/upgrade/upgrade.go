@@ -59,7 +59,9 @@ func (u *Upgrader) upgradeNodes(ctx context.Context, p *Plan) error {
 	fmt.Fprintln(u.Out, "Copying the packages, and keeping the installed ones.")
 	if err := each(len(steps), func(i int) error {
 		return steps[i].Machine.Stage(ctx, steps[i].Facts, steps[i].Package, p.Lease)
-	}); err != nil {
+	}); ctx.Err() != nil {
+		return errors.New("interrupted: no node was changed")
+	} else if err != nil {
 		return fmt.Errorf("no node was changed: %w", err)
 	}
 	if p.Lease < longLease {
@@ -109,6 +111,8 @@ func (u *Upgrader) upgradeNode(ctx context.Context, s *Step, unlockKey string) e
 		return unsettled{fmt.Errorf("interrupted: node %s finishes its step by itself", name)}
 	case err != nil:
 		return unsettled{fmt.Errorf("%w\nnode %s finishes its step by itself, and returns to %s if its daemon does not work", err, name, old)}
+	case result.Outcome == Untouched:
+		return fmt.Errorf("the upgrade has stopped at node %s, which is out of reach:\n%s", name, reason)
 	case result.Outcome == Restored:
 		return fmt.Errorf("the upgrade has stopped: node %s was not well with %s, and was put back to %s:\n%s", name, s.Package.Version, old, reason)
 	}
@@ -120,7 +124,10 @@ func (u *Upgrader) tidy(ctx context.Context, p *Plan) error {
 	if err := u.setLease(ctx, p.Lease); err != nil {
 		return fmt.Errorf("%w; run `orch cluster update --lease %v`", err, p.Lease)
 	}
-	return each(len(p.machines), func(i int) error { return p.machines[i].Clean(ctx) })
+	if err := each(len(p.machines), func(i int) error { return p.machines[i].Clean(ctx) }); err != nil {
+		return fmt.Errorf("%s is left until the next `orch cluster upgrade`: %w", workDir, err)
+	}
+	return nil
 }
 
 // await repeats check until it succeeds, or returns its last error. Calls fail while a manager restarts.
