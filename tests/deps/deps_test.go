@@ -176,7 +176,7 @@ var rules = map[string]rule{
 	"cmd/orch/internal/cli":        {ours: append(commandLine("cliflag", "contexts", "retry", "terminal"), "pkg/api", "pkg/compose", "pkg/input", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/cliflag":    {outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/clitest":    {ours: []string{"pkg/api", "pkg/overview", "pkg/pki", "pkg/rpc"}},
-	"cmd/orch/internal/contexts":   {ours: append(commandLine("remote"), "pkg/api", "pkg/input", "pkg/pki", "pkg/rpc"), outside: []string{"github.com/google/renameio"}},
+	"cmd/orch/internal/contexts":   {ours: append(commandLine("humanize", "remote"), "pkg/api", "pkg/input", "pkg/pki", "pkg/rpc"), outside: []string{"github.com/google/renameio"}},
 	"cmd/orch/internal/converge":   {ours: append(commandLine("cli", "cliflag", "humanize", "retry", "terminal"), "pkg/api", "pkg/overview", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/filter":     {outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/fit":        {pure: true},
