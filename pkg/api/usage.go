@@ -58,6 +58,8 @@ type ClusterUsage struct {
 	Nodes    []NodeUsage    `json:"nodes"`
 	Services []ServiceUsage `json:"services"`
 	Tasks    []TaskUsage    `json:"tasks,omitempty"`
+	// Details adds to Services. It is apart, because programs may compare values of ServiceUsage.
+	Details map[ServiceID]ServiceDetail `json:"details,omitempty"`
 }
 
 // NodeUsage is the load of a whole machine, including processes that are not tasks. Its
@@ -85,6 +87,10 @@ type ServiceUsage struct {
 	Unmeasured int `json:"unmeasured,omitempty"`
 	// Ended counts those of Tasks whose nodes have figures, but no process of the task.
 	Ended int `json:"ended,omitempty"`
+}
+
+// ServiceDetail has the parts of a service's load.
+type ServiceDetail struct {
 	// Versions splits the load while tasks of several versions run, oldest first.
 	Versions []VersionUsage `json:"versions,omitempty"`
 	// Version is the Task.SpecVersion of all tasks, if Versions is empty.
@@ -100,7 +106,7 @@ type VersionUsage struct {
 	Image   string `json:"image"`
 	Usage
 	Tasks     int       `json:"tasks"` // running
-	Responses Responses `json:"-"`     // see ServiceUsage
+	Responses Responses `json:"-"`     // see ServiceDetail
 }
 
 // TaskUsage is the load of a running task.

@@ -58,20 +58,20 @@ func (s *Store) Add(at time.Time, u *api.ClusterUsage) error {
 	}
 	for _, svc := range u.Services {
 		if svc.Unmeasured == 0 || svc.Unmeasured < svc.Tasks {
-			addService(sample, &svc)
+			addService(sample, &svc, u.Details[svc.ID])
 		}
 	}
 	return s.each(func(r *ring) error { return r.add(at, sample) })
 }
 
 // addService adds a service and its versions to a sample. A single version without responses is left out, to save room.
-func addService(sample map[key]sums, svc *api.ServiceUsage) {
-	whole := sumsOf(api.Point{Usage: svc.Usage, Tasks: float64(svc.Tasks)}, svc.Responses)
+func addService(sample map[key]sums, svc *api.ServiceUsage, d api.ServiceDetail) {
+	whole := sumsOf(api.Point{Usage: svc.Usage, Tasks: float64(svc.Tasks)}, d.Responses)
 	sample[key{kind: api.KindService, name: svc.Name}] = whole
-	if svc.Version != 0 && svc.Responses.Count() > 0 {
-		sample[key{api.KindService, svc.Name, svc.Version}] = whole
+	if d.Version != 0 && d.Responses.Count() > 0 {
+		sample[key{api.KindService, svc.Name, d.Version}] = whole
 	}
-	for _, v := range svc.Versions {
+	for _, v := range d.Versions {
 		sample[key{api.KindService, svc.Name, v.Version}] = sumsOf(api.Point{Usage: v.Usage, Tasks: float64(v.Tasks)}, v.Responses)
 	}
 }

@@ -92,10 +92,13 @@ func TestResponses(t *testing.T) {
 	bad := api.Responses{Times: map[api.TimeBucket]uint64{api.BucketOf(slow): 10}, Errors: 10}
 	dir := t.TempDir()
 	s := New(dir)
-	now := run(t, s, t0, Interval, &api.ClusterUsage{Services: []api.ServiceUsage{{Name: "web", Version: 7, Responses: good}}})
-	now = run(t, s, now, Interval, &api.ClusterUsage{Services: []api.ServiceUsage{{
-		Name: "web", Responses: good.Plus(bad), Versions: []api.VersionUsage{{Version: 7, Responses: good}, {Version: 9, Responses: bad}},
-	}}})
+	web := func(d api.ServiceDetail) *api.ClusterUsage {
+		return &api.ClusterUsage{Services: []api.ServiceUsage{{ID: "s", Name: "web"}}, Details: map[api.ServiceID]api.ServiceDetail{"s": d}}
+	}
+	now := run(t, s, t0, Interval, web(api.ServiceDetail{Version: 7, Responses: good}))
+	now = run(t, s, now, Interval, web(api.ServiceDetail{
+		Responses: good.Plus(bad), Versions: []api.VersionUsage{{Version: 7, Responses: good}, {Version: 9, Responses: bad}},
+	}))
 	if err := s.Flush(); err != nil {
 		t.Fatal(err)
 	}

@@ -33,7 +33,7 @@ func (v *visit) serviceRow(s *api.ServiceEntry) *serviceRow {
 		row.Health = idle
 	}
 	if u := find(v.Usage.Services, func(u *api.ServiceUsage) bool { return u.ID == s.ID }); u != nil && overview.Measured(&v.Cluster, u) {
-		row.Load, row.Versions = &u.Usage, u.Versions
+		row.Load, row.Versions = &u.Usage, v.Usage.Details[u.ID].Versions
 	}
 	return row
 }

@@ -47,7 +47,13 @@ func sumUsage(snap *api.Snapshot, answers map[api.NodeID]nodeLoad, at time.Time)
 		nodes[t.NodeID] = nodes[t.NodeID].plus(sum)
 	}
 	for id, svc := range snap.Services {
-		usage.Services = append(usage.Services, serviceUsage(svc, services[id], requests[svc.Spec.Name], byService[svc.Spec.Name]))
+		sum, detail := serviceUsage(svc, services[id], requests[svc.Spec.Name], byService[svc.Spec.Name])
+		if usage.Services = append(usage.Services, sum); len(detail.Versions) > 0 || detail.Responses.Count() > 0 {
+			if usage.Details == nil {
+				usage.Details = make(map[api.ServiceID]api.ServiceDetail)
+			}
+			usage.Details[id] = detail
+		}
 	}
 	for _, node := range find.Nodes(snap) {
 		usage.Nodes = append(usage.Nodes, nodeUsage(node, answers[node.ID], nodes[node.ID]))
@@ -114,23 +120,23 @@ func (v versions) plus(t *api.Task, load tally) versions {
 }
 
 // serviceUsage lists the versions that have running tasks or recent responses.
-func serviceUsage(svc *api.Service, all versions, requests float64, responses api.Responses) api.ServiceUsage {
-	u := api.ServiceUsage{ID: svc.ID, Name: svc.Spec.Name, Responses: responses}
+func serviceUsage(svc *api.Service, all versions, requests float64, responses api.Responses) (api.ServiceUsage, api.ServiceDetail) {
+	u, d := api.ServiceUsage{ID: svc.ID, Name: svc.Spec.Name}, api.ServiceDetail{Responses: responses}
 	var sum tally
 	for _, index := range slices.Sorted(maps.Keys(all)) {
 		v := all[index]
 		if sum = sum.plus(v.tally); v.running > 0 || v.requests > 0 {
-			u.Versions = append(u.Versions, api.VersionUsage{
+			d.Versions = append(d.Versions, api.VersionUsage{
 				Version: index, Current: index == svc.SpecVersion, Image: v.image, Usage: v.usage(), Tasks: v.running, Responses: v.responses,
 			})
 		}
 	}
-	if len(u.Versions) == 1 {
-		u.Version, u.Versions = u.Versions[0].Version, nil
+	if len(d.Versions) == 1 {
+		d.Version, d.Versions = d.Versions[0].Version, nil
 	}
 	sum.requests, sum.responses = requests, responses
 	u.Usage, u.Tasks, u.Unmeasured, u.Ended = sum.usage(), sum.running, sum.unmeasured, sum.ended
-	return u
+	return u, d
 }
 
 func nodeUsage(node *api.Node, answer nodeLoad, tasks tally) api.NodeUsage {

@@ -92,12 +92,17 @@ func TestSumResponses(t *testing.T) {
 	}, t0)
 	want := []api.ServiceUsage{{
 		ID: "s", Name: "web", Usage: api.Usage{Requests: 10, Errors: 0.2, Median: fast, P99: slow}, Tasks: 2, Ended: 2,
+	}}
+	if diff := cmp.Diff(want, got.Services); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+	details := map[api.ServiceID]api.ServiceDetail{"s": {
 		Versions: []api.VersionUsage{
 			{Version: 2, Image: "web:2", Usage: api.Usage{Requests: 5, Median: fast, P99: fast}, Tasks: 1},
 			{Version: 3, Current: true, Image: "web:3", Usage: api.Usage{Requests: 4, Errors: 0.25, Median: slow, P99: slow}, Tasks: 1},
 		},
 	}}
-	if diff := cmp.Diff(want, got.Services, cmpopts.IgnoreTypes(api.Responses{})); diff != "" {
+	if diff := cmp.Diff(details, got.Details, cmpopts.IgnoreTypes(api.Responses{})); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

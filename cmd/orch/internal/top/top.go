@@ -245,7 +245,7 @@ func serviceRows(c *overview.Cluster) (rows []topRow) {
 	}
 	for _, s := range c.Usage.Services {
 		row := topRow{
-			Kind: api.KindService, ID: string(s.ID), Name: s.Name, Usage: s.Usage, Tasks: s.Tasks, Versions: s.Versions,
+			Kind: api.KindService, ID: string(s.ID), Name: s.Name, Usage: s.Usage, Tasks: s.Tasks, Versions: c.Usage.Details[s.ID].Versions,
 			replicas: cmp.Or(replicas[s.ID], fmt.Sprint(s.Tasks)),
 		}
 		if s.Unmeasured > 0 {
