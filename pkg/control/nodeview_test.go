@@ -114,11 +114,13 @@ func TestWhoSeesWhat(t *testing.T) {
 	owner, other := s.member(t, api.RoleWorker), s.member(t, api.RoleWorker)
 	viewer := s.client(must(s.addUser(t, api.AddUserRequest{Name: "vera", Role: api.UserViewer}))).Client
 	before, values, cluster := s.Replica.Index(), make(plantedTexts), *s.Replica.Snapshot().Cluster
+	web := planting(values, &api.Service{ID: "web", Spec: api.ServiceSpec{Name: "blog_web", Mode: api.ModeReplicated}})
+	web.Spec.PreStartStep = nil // any change would remove a step without its service; Previous keeps the field
 	must(s.Replica.Commit(deadline(t), []api.Change{
 		{Cluster: planting(values, &cluster)},
 		{Node: planting(values, &api.Node{ID: "n1", Hostname: "other-node", Role: api.RoleWorker})},
 		{Network: planting(values, &api.Network{ID: "net"})},
-		{Service: planting(values, &api.Service{ID: "web", Spec: api.ServiceSpec{Name: "blog_web", Mode: api.ModeReplicated}})},
+		{Service: web},
 		{File: planting(values, &api.File{ID: "f1", Class: api.ClassSecret, Name: "secret-file"})},
 		{Task: planting(values, &api.Task{
 			ID: "t1", ServiceID: "web", ServiceName: "blog_web", Slot: 1, NodeID: owner.node.ID, Status: api.TaskStatus{State: api.TaskRunning},

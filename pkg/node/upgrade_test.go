@@ -30,9 +30,9 @@ import (
 	"github.com/orch-dev/orch/pkg/seal"
 )
 
-// releases are managers' states that earlier versions wrote. testdata/state-NAME.tar.gz is
+// releasedStates are managers' states that earlier versions wrote. testdata/state-NAME.tar.gz is
 // the state directory, testdata/state-NAME.json has the objects in it.
-var releases = []struct {
+var releasedStates = []struct {
 	name   string
 	unlock string // the manager's unlock key; empty: it has none
 }{
@@ -50,7 +50,7 @@ var releases = []struct {
 // TestUpgrade opens every release's state twice: as the release wrote it, and as this version
 // then left it. Every object must keep its values.
 func TestUpgrade(t *testing.T) {
-	for _, release := range releases {
+	for _, release := range releasedStates {
 		t.Run(release.name, func(t *testing.T) {
 			dir := t.TempDir()
 			unpack(t, release.name, dir)
