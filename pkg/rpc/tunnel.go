@@ -16,6 +16,6 @@ type Handshake func(ctx context.Context, conn net.Conn, addr string) (net.Conn, 
 // UseTunnel makes the client connect through a tunnel. Call it before the first call. Each connection may cost a
 // login, so all calls and two-way streams share one.
 func (c *UserClient) UseTunnel(tunnel Tunnel) {
-	c.tunnel, c.shared = tunnel, true
+	c.tunnel, c.shared = &tunnel, true
 	c.http.Transport.(learner).next.(*http.Transport).MaxConnsPerHost = 1
 }

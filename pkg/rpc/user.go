@@ -30,7 +30,7 @@ type UserClient struct {
 	// Advice ends the error if no manager responds. Set it before the first call.
 	Advice string
 
-	tunnel   Tunnel // nil: direct connections
+	tunnel   *Tunnel // nil: direct connections. A pointer keeps the type comparable
 	outdated atomic.Bool
 	managers atomic.Pointer[string]
 }
@@ -80,7 +80,7 @@ func (c *UserClient) connect(ctx context.Context, addrs []string, config *tls.Co
 		return fmt.Errorf("%s refuses this user's certificate: it has expired, or the cluster's certificate authority was replaced since its last use; ask an admin for a new one (`orch user renew`)", addr)
 	}
 	if c.tunnel != nil {
-		conn, err = c.tunnel(ctx, addrs, func(ctx context.Context, raw net.Conn, addr string) (net.Conn, error) {
+		conn, err = (*c.tunnel)(ctx, addrs, func(ctx context.Context, raw net.Conn, addr string) (net.Conn, error) {
 			conn, err := handshake(ctx, raw, addr, config)
 			if err == nil {
 				conn, err = awaitGreeting(conn, addr)
