@@ -24,7 +24,7 @@ TEST_LOG = .cache/test.json
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help deps engine go build install uninstall dist generate check lint generated test test-quick test-times test-apps test-faults test-data test-kernel test-kernels test-engines test-hosts test-files test-long fuzz bench demo clean-lab clean
+.PHONY: help deps engine go build install uninstall dist generate check lint generated portable test test-windows test-quick test-times test-apps test-faults test-data test-kernel test-kernels test-engines test-hosts test-files test-long fuzz bench demo clean-lab clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -42,7 +42,7 @@ test-quick: go ## the tests that need neither root nor Docker
 test-times: go ## the tests that took longest in the last make test
 	@$(GOTESTSUM) tool slowest --jsonfile $(TEST_LOG) --threshold 5s
 
-check: go generated lint ## format, vet, lint, dependency rule, generated code
+check: go generated lint portable ## format, vet, lint, dependency rule, generated code, the command line for macOS and Windows
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); \
 	if [ -n "$$unformatted" ]; then echo "not formatted (run gofmt -w):"; echo "$$unformatted"; exit 1; fi
 	$(GO) vet ./...
@@ -51,6 +51,9 @@ check: go generated lint ## format, vet, lint, dependency rule, generated code
 test-apps: go ## WordPress with MariaDB, PostgreSQL, etcd, nginx and RabbitMQ: deployed, updated under load, restarted, and a node lost (root)
 	packaging/deps.sh apps
 	ORCH_APPS=1 $(GO) test ./tests/e2e -run '^TestApp[A-Z]' -count=1 -timeout 40m -v
+
+test-windows: deps ## the command line for Windows, under Wine, against a lab (root)
+	ORCH_WINDOWS=1 $(GO) test ./tests/e2e -run '^TestWindows$$' -count=1 -timeout 40m -v
 
 FUZZTIME ?= 30s
 FAULTS ?= 30m
@@ -152,6 +155,9 @@ clean: ## remove what was built
 lint: export GOLANGCI_LINT_CACHE = $(CURDIR)/.cache/lint
 lint:
 	$(GOLANGCI_LINT) run ./...
+
+portable:
+	tests/deps/portable.sh darwin/amd64 darwin/arm64 windows/amd64 windows/arm64
 
 generated:
 	tests/deps/generated.sh

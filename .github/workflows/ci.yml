@@ -15,7 +15,7 @@ concurrency:
 jobs:
   check:
     runs-on: ubuntu-latest
-    timeout-minutes: 40
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-go@v5
@@ -24,6 +24,21 @@ jobs:
       - run: sudo packaging/deps.sh dev
       - run: make check
       - run: make dist
+
+  laptops:
+    strategy:
+      matrix:
+        system: [macos-latest, windows-latest]
+    runs-on: ${{ matrix.system }}
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: go.mod
+      - run: go install ./cmd/orch
+      - run: orch version
+      - run: orch stack config -c examples/hello.yaml hello
 
   test:
     runs-on: ubuntu-latest

@@ -4,12 +4,11 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"time"
 
-	"github.com/google/renameio/v2"
 	"github.com/spf13/cobra"
 
+	"github.com/orch-dev/orch/cmd/orch/internal/atomicfile"
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/terminal"
 	"github.com/orch-dev/orch/pkg/api"
@@ -53,16 +52,12 @@ works without a quorum.`,
 
 // writeBackup writes the file atomically, and checks it.
 func writeBackup(cmd *cobra.Command, c *cli.Daemon, name string) error {
-	file, err := renameio.NewPendingFile(name, renameio.WithTempDir(filepath.Dir(name)), renameio.WithStaticPermissions(0o600))
+	var size int64
+	err := atomicfile.Write(name, func(file io.Writer) (err error) {
+		size, err = copyBackup(cmd, c, file)
+		return err
+	})
 	if err != nil {
-		return fmt.Errorf("write the backup: %w", err)
-	}
-	defer func() { _ = file.Cleanup() }()
-	size, err := copyBackup(cmd, c, file)
-	if err != nil {
-		return fmt.Errorf("write the backup: %w", err)
-	}
-	if err := file.CloseAtomicallyReplace(); err != nil {
 		return fmt.Errorf("write the backup: %w", err)
 	}
 	head, err := checkBackup(name)

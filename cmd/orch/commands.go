@@ -1,6 +1,7 @@
 package main
 
 import (
+	"runtime"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -75,7 +76,10 @@ func newRootCommand() *cobra.Command {
 	completeArguments(root, c) // of these commands: those below are about this machine, not the cluster
 	add("other", "Other",
 		newDaemonCommand(), newLabCommand(), newVersionCommand())
-	root.AddCommand(newGuardCommand(), newPauseGuardCommand(), newManCommand())
+	root.AddCommand(append(newGuardCommands(), newManCommand())...)
+	if runtime.GOOS != "linux" {
+		refuseLinuxCommands(root)
+	}
 	addAliases(root)
 	root.SetCompletionCommandGroupID("other")
 	root.SetHelpCommandGroupID("other")

@@ -197,6 +197,9 @@ func newContextListCommand(c *cli.Daemon) *cobra.Command {
 			return nil, err
 		}
 		list := []contextEntry{{Name: contexts.Local, Current: current == contexts.Local, Managers: []string{"unix://" + localSocket}}}
+		if localSocket == "" {
+			list = nil
+		}
 		for _, name := range names {
 			r, err := store.Load(name)
 			if err != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/terminal"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/docker"
+	"github.com/orch-dev/orch/pkg/docker/localfiles"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
@@ -130,9 +130,9 @@ func (t *transfer) read(path, to string) error {
 		_, err := io.Copy(terminal.Unfiltered(t.cmd.OutOrStdout()), stream.Reader())
 		return err
 	}
-	omitted, err := docker.UnpackFiles(stream.Reader(), info, asked, to, t.owners)
+	omitted, err := localfiles.Unpack(stream.Reader(), info, asked, to, t.owners)
 	for _, name := range omitted {
-		fmt.Fprintf(t.cmd.ErrOrStderr(), "warning: %s was left out: it is neither a file, nor a directory or link\n", name)
+		fmt.Fprintf(t.cmd.ErrOrStderr(), "warning: %s was left out: it is neither a file, nor a directory or link, or this system cannot create it\n", name)
 	}
 	return err
 }
@@ -145,7 +145,7 @@ func (t *transfer) write(from, path string) error {
 	}
 	dir, content := to.Path, io.NopCloser(t.cmd.InOrStdin())
 	if from != "-" {
-		dir, content, err = docker.PackFiles(from, t.follow, to)
+		dir, content, err = localfiles.Pack(from, t.follow, to)
 	} else if !to.Dir {
 		err = fmt.Errorf("%s is no directory of the task: an archive needs one", path)
 	}

@@ -1,3 +1,5 @@
+//go:build linux
+
 package main
 
 import (
@@ -41,6 +43,11 @@ func newDaemonCommand() *cobra.Command {
 	f.StringVar(&cfg.Lab, "lab", cfg.Lab, "name of the lab that this node belongs to (set by orch lab)")
 	f.BoolVar(&cfg.Debug, "debug", cfg.Debug, "log debug messages")
 	return cmd
+}
+
+// newGuardCommands returns the hidden commands that the daemon starts.
+func newGuardCommands() []*cobra.Command {
+	return []*cobra.Command{newGuardCommand(), newPauseGuardCommand()}
 }
 
 // newGuardCommand returns the command that the daemon starts on a node that runs singletons.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/orch-dev/orch/cmd/orch/internal/building"
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/converge"
 	"github.com/orch-dev/orch/cmd/orch/internal/specflags"
@@ -35,6 +36,7 @@ tasks run. Services that did not change keep their tasks.
 		Args: stackArg,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			files.Deployed = func() ([]api.Service, error) { return deployedServices(cmd, c) }
+			files.Remote, _ = c.Remote() // the first call repeats the error
 			req, project, err := files.Load(cmd, args)
 			if err != nil {
 				return fmt.Errorf("nothing was deployed:\n%w", err)
@@ -51,7 +53,7 @@ tasks run. Services that did not change keep their tasks.
 				defer cli.PrintWarnings(cmd, project.Closed)
 				return plan.show(cmd, c, &api.PlanRequest{Deploy: req, Unbuilt: linesOf(builds, func(b compose.Build) string { return b.Service })})
 			}
-			if err := buildAll(cmd, c, req, builds); err != nil {
+			if err := building.All(cmd, c, req, builds, images.buildOn); err != nil {
 				return err
 			}
 			res, err := cli.Call(cmd, c, api.CallDeploy, req)

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/attach"
+	"github.com/orch-dev/orch/cmd/orch/internal/building"
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/stackfiles"
 	"github.com/orch-dev/orch/cmd/orch/internal/terminal"
@@ -86,7 +87,7 @@ func (f *runFile) define(cmd *cobra.Command) {
 // apply adds the compose file's service to a run, and builds its image. It returns the name for the request.
 func (f *runFile) apply(cmd *cobra.Command, c *cli.Daemon, run *api.Run, service string) (string, error) {
 	if !f.files.Given() {
-		for _, flag := range []string{"stack", "no-build", "resolve-image", "with-registry-auth"} {
+		for _, flag := range []string{"stack", "no-build", "build-on", "resolve-image", "with-registry-auth"} {
 			if cmd.Flags().Changed(flag) {
 				return "", fmt.Errorf("--%s applies to a compose file: name one with -c", flag)
 			}
@@ -94,6 +95,7 @@ func (f *runFile) apply(cmd *cobra.Command, c *cli.Daemon, run *api.Run, service
 		return service, nil
 	}
 	f.files.Deployed = func() ([]api.Service, error) { return deployedServices(cmd, c) }
+	f.files.Remote, _ = c.Remote() // the first call repeats the error
 	req, builds, err := f.files.LoadService(cmd, f.stack, service)
 	if err != nil {
 		return "", err
@@ -104,7 +106,7 @@ func (f *runFile) apply(cmd *cobra.Command, c *cli.Daemon, run *api.Run, service
 	defer cmd.SetOut(cmd.OutOrStdout())
 	cmd.SetOut(cmd.ErrOrStderr()) // standard output is the command's
 	run.File = req
-	return api.RunFromFile, buildAll(cmd, c, req, builds)
+	return api.RunFromFile, building.All(cmd, c, req, builds, f.images.buildOn)
 }
 
 // entrypointWords splits the value of --entrypoint as docker compose does. One empty word means no entrypoint.

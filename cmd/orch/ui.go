@@ -9,6 +9,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"runtime"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -111,11 +112,19 @@ func serveUI(cmd *cobra.Command, c *cli.Daemon, port *uint16, open bool) error {
 
 // openBrowser starts the user's browser, if the machine has a desktop or BROWSER names a program.
 func openBrowser(address string, errOut io.Writer) {
-	program, _, _ := strings.Cut(os.Getenv("BROWSER"), ":")
-	if program == "" && os.Getenv("DISPLAY") == "" && os.Getenv("WAYLAND_DISPLAY") == "" {
+	var browser *exec.Cmd
+	switch program, _, _ := strings.Cut(os.Getenv("BROWSER"), string(os.PathListSeparator)); {
+	case program != "":
+		browser = exec.Command(program, address)
+	case runtime.GOOS == "darwin":
+		browser = exec.Command("open", address)
+	case runtime.GOOS == "windows":
+		browser = exec.Command("rundll32", "url.dll,FileProtocolHandler", address)
+	case os.Getenv("DISPLAY") != "" || os.Getenv("WAYLAND_DISPLAY") != "":
+		browser = exec.Command("xdg-open", address)
+	default:
 		return
 	}
-	browser := exec.Command(cmp.Or(program, "xdg-open"), address)
 	if err := browser.Start(); err != nil {
 		fmt.Fprintf(errOut, "orch: cannot start a browser (%v): open the link yourself\n", err)
 		return

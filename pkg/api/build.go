@@ -51,3 +51,9 @@ type BuildSSH struct {
 	ID   string
 	Path string `json:",omitempty"` // socket or key; empty: SSH_AUTH_SOCK
 }
+
+// BuilderRequest opens a connection to the Docker Engine of a node. The node sends FrameAttached, without data,
+// and then both sides send FrameData.
+type BuilderRequest struct {
+	Node NodeID `json:"node"`
+}

@@ -23,6 +23,7 @@ const (
 	FeatureHooks       NodeFeature = "hooks"     // pre_start, post_start and pre_stop
 	FeatureCanary      NodeFeature = "canary"    // canaries, and updates that fail by their clients' errors
 	FeatureDeployers   NodeFeature = "deployers" // users that are limited to some stacks
+	FeatureBuilder     NodeFeature = "builder"   // CallNodeBuilder
 )
 
 // featureNames has the features of this version, with their names in messages.
@@ -39,6 +40,7 @@ var featureNames = map[NodeFeature]string{
 	FeatureHooks:        "pre_start, post_start and pre_stop",
 	FeatureCanary:       "canary and fail_on_errors",
 	FeatureDeployers:    "the role deployer",
+	FeatureBuilder:      "builds for other machines",
 }
 
 // WithFeatures returns the info with the features of this version. It also sets the fields that

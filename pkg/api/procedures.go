@@ -57,6 +57,12 @@ var (
 	CallImageCommit   = unary[ImageCommit, ImageRequest]("/orch.agent/ImageCommit", AccessAdmin, ByNode, Writes)
 )
 
+// A connection to a node's Docker Engine, for builds. Users call a manager, which calls the node.
+var (
+	CallBuilder     = duplex[BuilderRequest]("/orch.cluster/Builder", AccessAdmin, ByManager, Writes)
+	CallNodeBuilder = duplex[Empty]("/orch.agent/Builder", AccessManager, ByNode, Writes)
+)
+
 // Removal of old images. Users call the leader, which calls the nodes.
 var (
 	CallImageBuilt  = unary[BuiltImage, Empty]("/orch.cluster/ImageBuilt", AccessAdmin, ByLeader, Writes)

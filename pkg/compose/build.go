@@ -33,7 +33,7 @@ var buildRules = []rule{
 	{"services.*.build.network", honoured, ""},
 	{"services.*.build.no_cache", honoured, ""},
 	{"services.*.build.no_cache_filter", honoured, ""},
-	{"services.*.build.platforms", differs, "tasks get the image for the platform of the engine that builds; it builds others only with the containerd image store"},
+	{"services.*.build.platforms", differs, "tasks get the image for one platform of the nodes; the engine builds others only with the containerd image store"},
 	{"services.*.build.privileged", honoured, ""},
 	{"services.*.build.provenance", warned, "orch creates no attestations"},
 	{"services.*.build.pull", honoured, ""},

@@ -41,6 +41,8 @@ type Options struct {
 	Deployed func() ([]api.Service, error)
 	// Enable names a service whose profiles are enabled too.
 	Enable string
+	// Remote says that the files are on a machine that is no node. Bind mounts of its paths then get a warning.
+	Remote bool
 }
 
 // Project is a stack, ready to be deployed. All lists are sorted by name, except Builds.
@@ -129,7 +131,7 @@ func Load(ctx context.Context, stack string, sources []Source, opts Options) (*P
 		return nil, err
 	}
 	c := newConverter(stack, opts.WorkingDir, model, files)
-	c.askDeployed = opts.Deployed
+	c.askDeployed, c.remote = opts.Deployed, opts.Remote
 	if unused {
 		files.warnAt("name", "ignored, because the command line names the stack", "")
 	}

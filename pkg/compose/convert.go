@@ -25,6 +25,7 @@ type converter struct {
 	*scan
 	stack   string
 	dir     string
+	remote  bool // see Options
 	model   *types.Project
 	project *Project
 
@@ -444,12 +445,7 @@ func (c *converter) mounts(at string, in types.ServiceConfig) []api.Mount {
 			}
 			setVolume(&m, c.model.Volumes[v.Source], v.Volume)
 		case api.MountBind:
-			if !path.IsAbs(v.Source) {
-				c.failAt(at, fmt.Sprintf("the source %q is not an absolute path", v.Source), "")
-			}
-			if v.Bind == nil || bool(v.Bind.CreateHostPath) {
-				c.project.CreatePaths = append(c.project.CreatePaths, v.Source)
-			}
+			c.bindSource(at, v)
 			if v.Bind != nil {
 				m.Propagation = v.Bind.Propagation
 				if v.Bind.SELinux != "" && !c.given(at+".bind.selinux") { // the short form

@@ -80,7 +80,7 @@ func readVariables(file, format string, vars map[string]string, find dotenv.Look
 	if format == rawFormat {
 		next = nextLine
 	}
-	line, rest := 1, strings.TrimPrefix(string(content), "\ufeff")
+	line, rest := 1, input.Text(content)
 	for rest != "" {
 		size := next(rest)
 		names, err := overheard.to(func() error {

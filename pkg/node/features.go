@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"net"
 	"net/http"
 	"path/filepath"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/orch-dev/orch/pkg/feature/addresses"
 	"github.com/orch-dev/orch/pkg/feature/addresshooks"
 	"github.com/orch-dev/orch/pkg/feature/backups"
+	"github.com/orch-dev/orch/pkg/feature/builder"
 	"github.com/orch-dev/orch/pkg/feature/deployers"
 	"github.com/orch-dev/orch/pkg/feature/frontdoor"
 	"github.com/orch-dev/orch/pkg/feature/imagegc"
@@ -47,6 +49,7 @@ func (m *member) listFeatures() feature.List {
 			Disk:     func() api.DiskUsage { return m.disks()["engine"] },
 			Releases: releases.List,
 		}),
+		builder.New(builder.Config{DialEngine: func(ctx context.Context) (net.Conn, error) { return m.engine.Images.DialEngine(ctx) }}),
 		webui.New(webui.Config{Hostname: m.Hostname, Socket: filepath.Join(m.RunDir, SocketName)}),
 		releases.New(), // last: it records the result of the other checks
 	}

@@ -6,10 +6,6 @@ import (
 	"net/http"
 	"net/url"
 	"os"
-	"os/user"
-	"strconv"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/api"
 )
@@ -61,34 +57,4 @@ func localAuthor(r *http.Request) api.Author {
 		return authorIn(r.Header)
 	}
 	return api.Author{User: peer.account}
-}
-
-// withProcess adds the peer to the context of a connection to the local socket, if the kernel names it.
-func withProcess(ctx context.Context, conn net.Conn) context.Context {
-	raw, err := conn.(*net.UnixConn).SyscallConn()
-	if err != nil {
-		return ctx
-	}
-	_ = raw.Control(func(fd uintptr) {
-		if peer, err := unix.GetsockoptUcred(int(fd), unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
-			ctx = context.WithValue(ctx, processKey{}, process{int(peer.Pid), accountOf(peer)})
-		}
-	})
-	return ctx
-}
-
-// noLogin is the login UID of a process outside of any login session.
-const noLogin = "4294967295"
-
-// accountOf returns the name or the number of a process's account. Under sudo, that is the account that logged in.
-func accountOf(peer *unix.Ucred) string {
-	uid := strconv.FormatUint(uint64(peer.Uid), 10)
-	login, err := os.ReadFile("/proc/" + strconv.Itoa(int(peer.Pid)) + "/loginuid")
-	if err == nil && peer.Uid == 0 && string(login) != noLogin {
-		uid = string(login)
-	}
-	if account, err := user.LookupId(uid); err == nil {
-		return account.Username
-	}
-	return uid
 }

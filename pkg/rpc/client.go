@@ -38,7 +38,7 @@ func NewLocalClient(socket string) *Client {
 		var d net.Dialer
 		conn, err := d.DialContext(ctx, "unix", socket)
 		if err != nil {
-			return nil, fmt.Errorf("no orch daemon answers on %s (is `orch daemon` running? may you use the socket?): %w", socket, err)
+			return nil, fmt.Errorf("no orch daemon answers on %s (is `orch daemon` running? may you use the socket? on a laptop, start with `orch cluster create` or `orch context`): %w", socket, err)
 		}
 		return conn, nil
 	})

@@ -204,6 +204,17 @@ func Relay(ctx context.Context, client, server *Duplex) error {
 	}
 }
 
+// Splice passes data between a stream and a connection until either has ended, and closes the connection.
+func Splice(stream *Duplex, conn io.ReadWriteCloser) error {
+	go func() { // ends with the stream
+		_, _ = io.Copy(conn, stream.Reader())
+		_ = conn.Close()
+	}()
+	defer conn.Close()
+	_, err := io.Copy(stream.Writer(api.FrameData), conn)
+	return err
+}
+
 // alone returns a client of the same daemon for a single call.
 func (c *Client) alone() *Client {
 	if c.shared {

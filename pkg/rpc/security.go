@@ -10,10 +10,7 @@ import (
 	"io"
 	"net"
 	"strings"
-	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/pki"
@@ -150,17 +147,6 @@ func NewJoinClient(token pki.Token, now func() time.Time) *Client {
 	}
 	return newClient(func(ctx context.Context) (net.Conn, error) { return dialAPI(ctx, token.Addr, config) })
 }
-
-// dialer makes connections that end when the peer's kernel acknowledges nothing for some
-// seconds. Raft sends a follower one message at a time; after a partition, a lost message would
-// otherwise delay the next one until TCP retransmits.
-var dialer = net.Dialer{Control: func(_, _ string, socket syscall.RawConn) error {
-	var refused error
-	err := socket.Control(func(fd uintptr) {
-		refused = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, 3000) // milliseconds
-	})
-	return errors.Join(err, refused)
-}}
 
 func dial(ctx context.Context, addr string, config *tls.Config) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)

@@ -109,6 +109,7 @@ var rules = map[string]rule{
 	// BuildKit's interface has types of fsutil and grpc.
 	"pkg/docker/builds": {ours: dockerPart("pkg/docker/images", "pkg/input"), outside: []string{"github.com/moby", "github.com/tonistiigi/fsutil", "google.golang.org/grpc",
 		"github.com/distribution/reference", "github.com/cpuguy83/dockercfg", "github.com/opencontainers"}},
+	"pkg/docker/localfiles":          {ours: []string{"pkg/api"}, outside: []string{"github.com/moby/go-archive"}},
 	"pkg/docker/internal/dockerd":    {ours: []string{"pkg/api"}, outside: []string{"github.com/moby/moby"}},
 	"pkg/docker/internal/dockertest": {ours: dockerPart(), outside: []string{"github.com/moby/moby"}},
 	"pkg/docker/internal/imagetar":   {pure: true},
@@ -143,6 +144,7 @@ var rules = map[string]rule{
 	"pkg/feature/jobs":         {ours: feature("pkg/cron", "pkg/overview")},
 	"pkg/feature/backups":      {ours: feature("pkg/feature/backups/work", "pkg/backup", "pkg/overview", "pkg/restic", "pkg/seal")},
 	"pkg/feature/backups/work": {ours: []string{"pkg/api", "pkg/restic", "pkg/rpc", "pkg/tree"}},
+	"pkg/feature/builder":      {ours: feature()},
 	"pkg/feature/deployers":    {ours: feature(), outside: []string{"github.com/distribution/reference"}},
 	"pkg/feature/frontdoor":    {ours: feature("pkg/acme", "consensus/store"), outside: []string{"github.com/docker/go-units"}},
 	"pkg/feature/imagegc":      {ours: feature(), outside: []string{"github.com/distribution/reference"}},
@@ -166,17 +168,19 @@ var rules = map[string]rule{
 
 	// The command line talks to a daemon, and knows nothing of what runs in one.
 	"cmd/orch": {
-		ours: append(commandLine("addresscmd", "attach", "cli", "cliflag", "contexts", "converge", "filter", "fit", "httpcmd", "humanize", "inspect", "jobcmd", "logs", "notifycmd", "packages", "remote", "retry", "setup", "specflags", "stackfiles", "table", "templates", "terminal", "top", "upgrade", "volumecmd"),
-			"pkg/node", "pkg/api", "pkg/backup", "pkg/compose", "pkg/docker", "pkg/docker/builds", "pkg/docker/images", "pkg/dockerview", "pkg/doctor", "pkg/input", "pkg/lab", "pkg/overview", "pkg/pki", "pkg/rpc", "pkg/seal", "pkg/ui"),
-		outside: []string{"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/docker/go-units", "github.com/google/renameio", "golang.org/x/term"},
+		ours: append(commandLine("addresscmd", "atomicfile", "attach", "building", "cli", "cliflag", "contexts", "converge", "filter", "fit", "httpcmd", "humanize", "inspect", "jobcmd", "logs", "notifycmd", "packages", "remote", "retry", "setup", "specflags", "stackfiles", "table", "templates", "terminal", "top", "upgrade", "volumecmd"),
+			"pkg/node", "pkg/api", "pkg/backup", "pkg/compose", "pkg/docker", "pkg/docker/images", "pkg/docker/localfiles", "pkg/dockerview", "pkg/doctor", "pkg/input", "pkg/lab", "pkg/overview", "pkg/pki", "pkg/rpc", "pkg/seal", "pkg/ui"),
+		outside: []string{"github.com/spf13/cobra", "github.com/spf13/pflag", "github.com/docker/go-units", "golang.org/x/term"},
 	},
 	// The libraries of the command line.
 	"cmd/orch/internal/addresscmd": {ours: append(commandLine("cli", "cliflag", "filter", "fit", "humanize", "table"), "pkg/api"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/attach":     {ours: append(commandLine("cli", "terminal"), "pkg/api", "pkg/rpc"), outside: []string{"github.com/spf13", "golang.org/x/term"}},
+	"cmd/orch/internal/atomicfile": {},
+	"cmd/orch/internal/building":   {ours: append(commandLine("cli", "terminal"), "pkg/api", "pkg/compose", "pkg/docker/builds", "pkg/docker/images", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/cli":        {ours: append(commandLine("cliflag", "contexts", "retry", "terminal"), "pkg/api", "pkg/compose", "pkg/input", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/cliflag":    {outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/clitest":    {ours: []string{"pkg/api", "pkg/overview", "pkg/pki", "pkg/rpc"}},
-	"cmd/orch/internal/contexts":   {ours: append(commandLine("humanize", "remote"), "pkg/api", "pkg/input", "pkg/pki", "pkg/rpc"), outside: []string{"github.com/google/renameio"}},
+	"cmd/orch/internal/contexts":   {ours: append(commandLine("atomicfile", "humanize", "remote"), "pkg/api", "pkg/input", "pkg/pki", "pkg/rpc"), outside: []string{"github.com/gofrs/flock"}},
 	"cmd/orch/internal/converge":   {ours: append(commandLine("cli", "cliflag", "humanize", "retry", "terminal"), "pkg/api", "pkg/overview", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/filter":     {outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/fit":        {pure: true},

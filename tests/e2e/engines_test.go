@@ -79,6 +79,12 @@ func TestTwoEngines(t *testing.T) {
 		}
 	}
 
+	c.buildOnNodes(t, dir, func() {
+		for _, task := range c.mustServe(t, "built_web") {
+			images = append(images, task.Spec.Pin.ID)
+		}
+	})
+
 	registry := newProbeRegistry(t)
 	images = append(images, registry.id)
 	c.expiredToken(t, registry)

@@ -1,5 +1,5 @@
 // Package builds builds the images of a compose file, with BuildKit or the classic builder. Only the command
-// line builds.
+// line builds, with its machine's engine or with a node's.
 package builds
 
 import (

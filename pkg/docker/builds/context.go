@@ -10,6 +10,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"runtime"
 	"strings"
 
 	"github.com/moby/patternmatcher"
@@ -139,7 +140,7 @@ func add(archive *tar.Writer, name, inside string, entry fs.DirEntry) error {
 	case !info.IsDir() && !info.Mode().IsRegular():
 		return nil // sockets and devices are left out
 	}
-	h, err := tar.FileInfoHeader(info, link)
+	h, err := tar.FileInfoHeader(info, filepath.ToSlash(link))
 	if err != nil {
 		return err
 	}
@@ -148,6 +149,9 @@ func add(archive *tar.Writer, name, inside string, entry fs.DirEntry) error {
 		h.Name = path.Clean(inside) + "/"
 	}
 	h.Uid, h.Gid, h.Uname, h.Gname = 0, 0, "", ""
+	if runtime.GOOS == "windows" { // any file may be a program, as with BuildKit
+		h.Mode = h.Mode&^0o022 | 0o111
+	}
 	if err := archive.WriteHeader(h); err != nil {
 		return err
 	}

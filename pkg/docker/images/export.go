@@ -300,6 +300,7 @@ func uncompress(name string) (int64, error) {
 		if err := writeFile(name+".plain", plain); err != nil {
 			return 0, err
 		}
+		_ = f.Close() // Windows cannot replace an open file
 		if err := os.Rename(name+".plain", name); err != nil {
 			return 0, err
 		}

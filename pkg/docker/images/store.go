@@ -3,10 +3,13 @@
 package images
 
 import (
+	"context"
+	"net"
 	"sync"
 
 	"github.com/moby/moby/client"
 
+	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/docker/internal/dockerd"
 	"github.com/orch-dev/orch/pkg/docker/internal/keyed"
 )
@@ -27,12 +30,31 @@ type Store struct {
 // default socket. dir may be empty if no image is copied.
 func Open(host, dir string) (*Store, error) {
 	engine, err := dockerd.Connect(host)
-	if err != nil {
-		return nil, err
-	}
+	return newStore(engine, dir), err
+}
+
+// OpenThrough is Open for an engine on another machine, which dial connects to.
+func OpenThrough(dial func(context.Context) (net.Conn, error), dir string) (*Store, error) {
+	engine, err := dockerd.Through(dial)
+	return newStore(engine, dir), err
+}
+
+func newStore(engine *dockerd.Connection, dir string) *Store {
 	i := &Store{engine: engine, dir: dir}
 	i.exports.unpack = i.unpackImage
-	return i, nil
+	return i
+}
+
+// DialEngine opens a bare connection to the engine's API.
+func (i *Store) DialEngine(ctx context.Context) (net.Conn, error) {
+	conn, err := i.cli().Dialer()(ctx)
+	return conn, dockerd.Wrap("connect to the Docker Engine", err)
+}
+
+// Platform returns the platform of the engine's own machine.
+func (i *Store) Platform(ctx context.Context) (api.Platform, error) {
+	version, err := i.cli().ServerVersion(ctx, client.ServerVersionOptions{})
+	return api.Platform{OS: version.Os, Arch: version.Arch}, dockerd.ForUsers(err)
 }
 
 // Connection returns the store's connection to the engine, which tasks and builds share.

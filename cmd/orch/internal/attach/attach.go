@@ -8,14 +8,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/sys/unix"
 	"golang.org/x/term"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
@@ -161,7 +162,11 @@ func (a *attachment) takeTerminal() error {
 
 // sendInput sends standard input to the program.
 func (a *attachment) sendInput() {
-	if _, err := io.Copy(a.stream.Writer(api.FrameData), a.cmd.InOrStdin()); err == nil {
+	in := a.cmd.InOrStdin()
+	if a.tty {
+		in = terminal.Keys(in)
+	}
+	if _, err := io.Copy(a.stream.Writer(api.FrameData), in); err == nil {
 		_ = a.stream.Send(&rpc.Frame{Kind: api.FrameEnd})
 	}
 }
@@ -169,23 +174,29 @@ func (a *attachment) sendInput() {
 // passSignals passes on signals and the terminal's size. With a terminal, Ctrl-C is input. The third
 // interrupt ends the connection, and with it the program.
 func (a *attachment) passSignals() {
-	signals := make(chan os.Signal, 8)
-	signal.Notify(signals, syscall.SIGWINCH, syscall.SIGINT, syscall.SIGTERM, syscall.SIGQUIT, syscall.SIGHUP)
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	signals, resized := make(chan os.Signal, 8), terminal.Resizes(ctx, a.cmd.OutOrStdout())
+	signal.Notify(signals, slices.Collect(maps.Keys(signalNames))...)
 	defer signal.Stop(signals)
 	for ends := 0; ends < 3; {
-		s := (<-signals).(syscall.Signal)
-		switch {
-		case s != syscall.SIGWINCH:
+		select {
+		case s := <-signals:
 			if ends++; a.tty { // from another process
 				ends = 3
 			}
-			go func() { _ = a.stream.Send(&rpc.Frame{Kind: api.FrameSignal, Data: []byte(unix.SignalName(s))}) }() // blocks while the program reads no input
-		case a.tty:
-			_ = a.stream.SendJSON(api.FrameSize, SizeOf(a.cmd.OutOrStdout()))
+			go func() { _ = a.stream.Send(&rpc.Frame{Kind: api.FrameSignal, Data: []byte(signalNames[s])}) }() // blocks while the program reads no input
+		case <-resized:
+			if a.tty {
+				_ = a.stream.SendJSON(api.FrameSize, SizeOf(a.cmd.OutOrStdout()))
+			}
 		}
 	}
 	a.stream.Close()
 }
+
+// signalNames has the signals that the program gets. On Windows, Ctrl-C is SIGINT, and a closed console SIGTERM.
+var signalNames = map[os.Signal]string{syscall.SIGINT: "SIGINT", syscall.SIGTERM: "SIGTERM", syscall.SIGQUIT: "SIGQUIT", syscall.SIGHUP: "SIGHUP"}
 
 // SizeOf returns the size of the user's terminal, for a task's terminal.
 func SizeOf(out io.Writer) api.TerminalSize {

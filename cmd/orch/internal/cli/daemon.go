@@ -4,9 +4,11 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
+	"runtime"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -74,6 +76,8 @@ func (c *Daemon) Client() (*rpc.Client, error) {
 	switch {
 	case err != nil:
 		return nil, err
+	case name == contexts.Local && runtime.GOOS != "linux":
+		return nil, errors.New("no cluster is chosen: make one with `orch cluster create USER@HOST...`, or connect to one with `orch context`")
 	case name == contexts.Local:
 		c.client = rpc.NewLocalClient(c.LocalSocket)
 		return c.client, nil

@@ -7,14 +7,15 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
 
-	"github.com/google/renameio/v2"
-	"golang.org/x/sys/unix"
+	"github.com/gofrs/flock"
 
+	"github.com/orch-dev/orch/cmd/orch/internal/atomicfile"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/input"
 	"github.com/orch-dev/orch/pkg/pki"
@@ -50,6 +51,7 @@ func ReadAccess(path string) (*Access, error) {
 
 // ParseAccess parses the content of an access file, which may be in base64. path names the source in errors.
 func ParseAccess(data []byte, path string) (*Access, error) {
+	data = []byte(input.Text(data))
 	if decoded, err := base64.StdEncoding.DecodeString(string(bytes.Join(bytes.Fields(data), nil))); err == nil {
 		data = decoded
 	}
@@ -141,12 +143,9 @@ func (c *Store) lock(name string) (unlock func(), _ error) {
 	if _, err := c.Load(name); err != nil {
 		return nil, err
 	}
-	dir, err := os.Open(filepath.Dir(c.File(name)))
-	if err != nil {
-		return nil, fmt.Errorf("lock context %s: %w", name, err)
-	}
-	_ = unix.Flock(int(dir.Fd()), unix.LOCK_EX) // NFS cannot lock directories; writes are still atomic
-	return func() { _ = dir.Close() }, nil
+	lock := flock.New(filepath.Join(c.dir, "lock"))
+	_ = lock.Lock() // some file systems have no locks; writes are still atomic
+	return func() { _ = lock.Unlock() }, nil
 }
 
 // Names lists the stored contexts, without Local.
@@ -204,7 +203,11 @@ func (c *Store) Remove(name string) error {
 
 // WriteFile replaces a file atomically. Only its owner can read it.
 func WriteFile(path string, data []byte) error {
-	if err := renameio.WriteFile(path, data, 0o600, renameio.WithTempDir(filepath.Dir(path))); err != nil {
+	err := atomicfile.Write(path, func(file io.Writer) error {
+		_, err := file.Write(data)
+		return err
+	})
+	if err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return nil

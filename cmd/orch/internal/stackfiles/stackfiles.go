@@ -32,6 +32,7 @@ type Flags struct {
 	files, envFiles, profiles []string
 
 	Deployed func() ([]api.Service, error) // see compose.Options
+	Remote   bool                          // see compose.Options
 }
 
 // Define adds the flags to a command.
@@ -109,7 +110,7 @@ func (s *Flags) read(cmd *cobra.Command) (*inputs, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &inputs{sources, compose.Options{Env: env, WorkingDir: dir, Deployed: s.Deployed}, slices.Concat(others, unset)}, nil
+	return &inputs{sources, compose.Options{Env: env, WorkingDir: dir, Deployed: s.Deployed, Remote: s.Remote}, slices.Concat(others, unset)}, nil
 }
 
 // load converts the files. It prints the warnings only together with an error.

@@ -9,8 +9,6 @@ import (
 	"os"
 	"strings"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // Confirm asks a yes-or-no question on a terminal. It returns an error unless the answer is yes.
@@ -51,8 +49,5 @@ func HasInput(in io.Reader, wait time.Duration) bool {
 	case info.Mode()&(os.ModeNamedPipe|os.ModeSocket) == 0:
 		return false
 	}
-	fd := int(f.Fd())
-	_, _ = unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, int(wait.Milliseconds())) // only waits
-	n, err := unix.IoctlGetInt(fd, unix.TIOCINQ)
-	return err == nil && n > 0
+	return pipeHasData(f, wait)
 }

@@ -50,9 +50,7 @@ func showLive(cmd *cobra.Command, source *topSource, view topView, cluster *over
 		return err
 	}
 	defer restore()
-	resized := make(chan os.Signal, 1)
-	signal.Notify(resized, syscall.SIGWINCH)
-	defer signal.Stop(resized)
+	resized := terminal.Resizes(ctx, cmd.OutOrStdout())
 	t := &liveTop{out: terminal.Unfiltered(cmd.OutOrStdout()), view: view, cluster: cluster}
 	fmt.Fprint(t.out, enterScreen)
 	defer fmt.Fprint(t.out, leaveScreen)
@@ -115,7 +113,7 @@ func readKeys(ctx context.Context, in io.Reader) (_ <-chan byte, restore func(),
 	keys := make(chan byte)
 	go func() {
 		for key := make([]byte, 1); ctx.Err() == nil; {
-			if _, err := file.Read(key); err != nil { // the terminal is closed
+			if _, err := terminal.Keys(file).Read(key); err != nil { // the terminal is closed
 				key[0] = 'q'
 			}
 			select {

@@ -4,6 +4,7 @@ package dockerd
 import (
 	"context"
 	"io"
+	"net"
 	"net/http"
 	"sync"
 
@@ -15,7 +16,7 @@ import (
 // refuse that version. When a response shows another version, Connection replaces the
 // client.
 type Connection struct {
-	host string
+	where []client.Opt // how to reach the engine
 
 	mu      sync.Mutex
 	current *client.Client
@@ -24,7 +25,21 @@ type Connection struct {
 
 // Connect returns a Connection without connecting to the engine. Empty host: DOCKER_HOST, or the default socket.
 func Connect(host string) (*Connection, error) {
-	c := &Connection{host: host}
+	if host == "" {
+		return connect(client.FromEnv)
+	}
+	return connect(client.WithHost(host))
+}
+
+// Through returns a Connection to the engine that dial connects to. No variable of the environment applies.
+func Through(dial func(context.Context) (net.Conn, error)) (*Connection, error) {
+	// The address is never dialled. Unlike a TCP address, it is not subject to HTTP_PROXY.
+	return connect(client.WithHost(client.DefaultDockerHost),
+		client.WithDialContext(func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) }))
+}
+
+func connect(where ...client.Opt) (*Connection, error) {
+	c := &Connection{where: where}
 	var err error
 	c.current, err = c.newClient()
 	return c, err
@@ -35,7 +50,7 @@ func Connect(host string) (*Connection, error) {
 // that is still open it might start another container, and that would fail or keep running
 // without an engine.
 func (c *Connection) newClient() (*client.Client, error) {
-	return dial(c.host,
+	return c.Dial(
 		client.WithHTTPRequestHook(func(r *http.Request) error { r.Close = true; return nil }),
 		client.WithHTTPResponseHook(func(r *http.Response) { c.answered(r.Header.Get("Api-Version")) }))
 }
@@ -61,20 +76,11 @@ func (c *Connection) answered(version string) {
 	c.version = version
 }
 
-func dial(host string, more ...client.Opt) (*client.Client, error) {
-	opt := client.FromEnv
-	if host != "" {
-		opt = client.WithHost(host)
-	}
-	cli, err := client.New(append(more, opt)...)
-	if err != nil {
-		return nil, Wrap("docker client", err)
-	}
-	return cli, nil
-}
-
 // Dial returns a new client of the same engine. Unlike Client, it keeps its connections open.
-func (c *Connection) Dial() (*client.Client, error) { return dial(c.host) }
+func (c *Connection) Dial(more ...client.Opt) (*client.Client, error) {
+	cli, err := client.New(append(more, c.where...)...)
+	return cli, Wrap("docker client", err)
+}
 
 // Close closes idle connections to the engine.
 func (c *Connection) Close() error { return c.Client().Close() }

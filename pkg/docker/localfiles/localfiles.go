@@ -1,4 +1,5 @@
-package docker
+// Package localfiles packs and unpacks files of the user's machine, with the same rules for names as `docker cp`.
+package localfiles
 
 import (
 	"archive/tar"
@@ -8,18 +9,18 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
+	"strings"
 
 	"github.com/moby/go-archive"
 
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// These functions copy files of the user's machine, with the same rules for names as `docker cp`.
-
-// PackFiles returns an archive of a local path, and the task's directory in which to unpack it, so that
+// Pack returns an archive of a local path, and the task's directory in which to unpack it, so that
 // the path becomes the given path of the task. follow: copy what a symbolic link refers to.
-func PackFiles(name string, follow bool, to api.PathInfo) (dir string, content io.ReadCloser, err error) {
+func Pack(name string, follow bool, to api.PathInfo) (dir string, content io.ReadCloser, err error) {
 	name, err = localPath(name)
 	if err != nil {
 		return "", nil, err
@@ -36,7 +37,7 @@ func PackFiles(name string, follow bool, to api.PathInfo) (dir string, content i
 	if err != nil {
 		return "", nil, errors.Join(err, packed.Close())
 	}
-	return dir, &chained{renamed, packed}, nil
+	return filepath.ToSlash(dir), &chained{renamed, packed}, nil
 }
 
 // chained closes two readers, of which one reads the other.
@@ -47,10 +48,10 @@ type chained struct {
 
 func (c *chained) Close() error { return errors.Join(c.ReadCloser.Close(), c.below.Close()) }
 
-// UnpackFiles unpacks an archive of a task's path, so that it becomes a local path. asked is the path
+// Unpack unpacks an archive of a task's path, so that it becomes a local path. asked is the path
 // that the user gave, if from is what a symbolic link there refers to. owners: keep the numbers of users
-// and groups. It returns the names of devices and the like, which it leaves out.
-func UnpackFiles(content io.Reader, from api.PathInfo, asked, name string, owners bool) (omitted []string, err error) {
+// and groups. It returns the names that it leaves out, because this system cannot have such files.
+func Unpack(content io.Reader, from api.PathInfo, asked, name string, owners bool) (omitted []string, err error) {
 	name, err = localPath(name)
 	if err != nil {
 		return nil, err
@@ -97,9 +98,13 @@ func unpack(content io.Reader, dir string, owners bool) (omitted []string, err e
 		if err != nil {
 			return omitted, err
 		}
+		if windows && !windowsName(h.Name) {
+			omitted = append(omitted, h.Name)
+			continue
+		}
 		h.Name = filepath.Clean(h.Name)
 		done, err := unpackOne(root, h, files)
-		if err == nil && done && owners {
+		if err == nil && done && owners && !windows {
 			err = root.Lchown(h.Name, h.Uid, h.Gid)
 		}
 		if err == nil && done && h.Typeflag == tar.TypeReg {
@@ -121,6 +126,13 @@ func unpack(content io.Reader, dir string, owners bool) (omitted []string, err e
 		}
 	}
 	return omitted, nil
+}
+
+const windows = runtime.GOOS == "windows"
+
+// windowsName reports whether a file on Windows can have the name of an archive's entry.
+func windowsName(name string) bool {
+	return !strings.ContainsAny(name, `\:*?"<>|`) && filepath.IsLocal(name) // NUL and COM1 are not local
 }
 
 // unpackOne creates one file. It returns false for files that only a system needs, such as devices.
@@ -146,7 +158,10 @@ func unpackOne(root *os.Root, h *tar.Header, content io.Reader) (done bool, err 
 	}
 	switch h.Typeflag {
 	case tar.TypeSymlink:
-		return true, root.Symlink(h.Linkname, h.Name)
+		if err = root.Symlink(h.Linkname, h.Name); err != nil && windows { // it needs a privilege there
+			return false, nil
+		}
+		return true, err
 	case tar.TypeLink:
 		return true, root.Link(filepath.Clean(h.Linkname), h.Name)
 	}

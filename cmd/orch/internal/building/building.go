@@ -1,0 +1,147 @@
+// Package building builds the images of a deploy for the nodes' platform, on this machine or on a node, and brings
+// them to the cluster.
+package building
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/orch-dev/orch/cmd/orch/internal/cli"
+	"github.com/orch-dev/orch/cmd/orch/internal/terminal"
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/compose"
+	"github.com/orch-dev/orch/pkg/docker/builds"
+	"github.com/orch-dev/orch/pkg/docker/images"
+	"github.com/orch-dev/orch/pkg/rpc"
+)
+
+// All builds images and adds their IDs to a request. It uploads an image if no node has it. on names the node
+// that builds; if it is empty, this machine builds if it can.
+func All(cmd *cobra.Command, c *cli.Daemon, req *api.DeployRequest, wanted []compose.Build, on string) error {
+	if len(wanted) == 0 {
+		return nil
+	}
+	dir, err := os.MkdirTemp("", "orch-images-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
+	all := &engines{cmd: cmd, daemon: c, dir: dir}
+	defer all.close()
+	if err := all.find(on); err != nil {
+		return fmt.Errorf("nothing was deployed: %w", err)
+	}
+	for _, b := range wanted {
+		spec := &api.ServiceSpec{} // a build may only be the base of another
+		if i := slices.IndexFunc(req.Services, func(s api.ServiceSpec) bool { return s.Name == b.Service }); i >= 0 {
+			spec = &req.Services[i]
+		}
+		if err := buildService(all, spec, &b.ImageBuild, req.Pull[b.Service]); err != nil {
+			return fmt.Errorf("nothing was deployed: service %s: %w", b.Service, err)
+		}
+	}
+	return nil
+}
+
+// buildService builds a service's image, and pins the service to it.
+func buildService(all *engines, spec *api.ServiceSpec, b *api.ImageBuild, pull api.Pull) error {
+	wanted := platformsFor(b, spec.Placement, all.nodes)
+	e, err := all.engineFor(wanted)
+	if err != nil {
+		return err
+	}
+	out := all.cmd.OutOrStdout()
+	if pull.Policy == api.PullAlways && published(all.cmd, e.Store, b.Name) {
+		fmt.Fprintf(out, "%s: not built, because its registry has it and pull_policy is always\n", b.Name)
+		return nil
+	}
+	foreign := len(wanted) > 0 && !slices.Contains(wanted, e.platform)
+	if foreign && b.Platform == "" {
+		b.Platform, b.Platforms = wanted[0].String(), nil
+		fmt.Fprintf(out, "%s: building for %s, the platform of the nodes\n", b.Name, b.Platform)
+	}
+	spec.Task.Pin.ID, err = build(all.cmd, all.daemon, e.Store, b)
+	if err != nil && foreign && all.cmd.Context().Err() == nil {
+		return fmt.Errorf("%w\nThe engine that builds is %s, and runs steps for %s only by emulation. If that is the cause, "+
+			"build on a node of that platform with --build-on NODE", err, e.platform, b.Platform)
+	}
+	return err
+}
+
+// published reports whether the registry of an image's name has it.
+func published(cmd *cobra.Command, store *images.Store, name string) bool {
+	auth, err := images.Credentials(name)
+	if err != nil {
+		return false
+	}
+	status, err := store.ImageStatus(cmd.Context(), &api.ImageStatusRequest{Image: name, Ask: api.AskAlways, Auth: auth})
+	return err == nil && status.Pullable
+}
+
+// build builds an image with the engine of store, and uploads it unless a node uses
+// that engine. The progress goes to standard error, as with `docker build`.
+func build(cmd *cobra.Command, c *cli.Daemon, store *images.Store, b *api.ImageBuild) (id string, err error) {
+	out, progress := cmd.OutOrStdout(), cmd.ErrOrStderr()
+	if terminal.Is(progress) {
+		progress = terminal.Unfiltered(progress) // moves the cursor
+	}
+	before, err := store.Existing(cmd.Context())
+	if err != nil {
+		return "", fmt.Errorf("build image %s: %w", b.Name, err)
+	}
+	began := time.Now()
+	if id, err = builds.New(store).Build(cmd.Context(), b, progress); err != nil {
+		return "", err
+	}
+	fmt.Fprintf(out, "%s: built in %.1f s\n", b.Name, time.Since(began).Seconds())
+	built, err := store.DescribeBuild(cmd.Context(), id, append([]string{b.Name}, b.Tags...), before)
+	if err != nil {
+		return "", err
+	}
+	// Version 0.2 lacks this procedure. Without the call, the image is merely never removed.
+	_, _ = cli.Call(cmd, c, api.CallImageBuilt, built)
+	holders, err := cli.Call(cmd, c, api.CallImageHolders, &api.ImageRequest{ID: id})
+	if err != nil || len(holders.Nodes) > 0 {
+		return id, err
+	}
+	if err := upload(cmd, c, store, id, b.Name); err != nil {
+		return "", fmt.Errorf("upload image %s: %w", b.Name, err)
+	}
+	return id, nil
+}
+
+// upload sends the missing layers of an image to the daemon. Other nodes copy the image from
+// there.
+func upload(cmd *cobra.Command, c *cli.Daemon, store *images.Store, id, name string) error {
+	ctx, out := cmd.Context(), cmd.OutOrStdout()
+	client, err := c.Client()
+	if err != nil {
+		return err
+	}
+	manifest, err := store.ImageManifest(ctx, id)
+	if err != nil {
+		return err
+	}
+	wants, err := cli.Call(cmd, c, api.CallImageOffer, &api.ImageOffer{Manifest: *manifest})
+	if err != nil {
+		return err
+	}
+	for n, want := range wants.Layers {
+		fmt.Fprintf(out, "%s: uploading layer %d of %d, %d MB\n", name, n+1, len(wants.Layers), (manifest.Layers[want.Layer]-want.Have+1<<20-1)>>20)
+		layer, err := store.ImageLayer(ctx, id, want.Layer, want.Have)
+		if err != nil {
+			return err
+		}
+		err = rpc.Send(ctx, client, api.CallImageUpload, &api.LayerUpload{DiffID: want.DiffID, Offset: want.Have}, layer)
+		layer.Close()
+		if err != nil {
+			return err
+		}
+	}
+	_, err = cli.Call(cmd, c, api.CallImageCommit, &api.ImageCommit{Manifest: *manifest, Name: name})
+	return err
+}

@@ -1,0 +1,18 @@
+//go:build !linux
+
+package main
+
+import "github.com/spf13/cobra"
+
+// localSocket is empty, because no daemon runs on this system.
+const localSocket = ""
+
+func newDaemonCommand() *cobra.Command {
+	return &cobra.Command{Use: "daemon", Short: "Run this node's daemon"}
+}
+
+func newLabCommand() *cobra.Command {
+	return &cobra.Command{Use: "lab", Short: "Run a test cluster on this machine"}
+}
+
+func newGuardCommands() []*cobra.Command { return nil }
