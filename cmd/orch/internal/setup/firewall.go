@@ -97,19 +97,15 @@ func (w *firewall) String() string {
 
 // allow returns a script that opens orch's ports for peers, now and after a reboot. device has the node's address.
 func (w *firewall) allow(peers []netip.Addr, device string) string {
-	var commands, stored []string
-	if w.Firewalld {
-		commands = append(commands, "zone=$(firewall-cmd --get-zone-of-interface="+remote.Quote(device)+") || zone=$(firewall-cmd --get-default-zone)")
-	}
+	var commands, rich, stored []string
 	for _, peer := range peers {
 		for _, p := range nodePorts {
 			ports := strings.Replace(p.ports, "-", ":", 1)
 			switch {
 			case w.UFW: // before any rule that denies
 				commands = append(commands, fmt.Sprintf("ufw prepend allow from %s to any port %s proto %s comment orch", peer, ports, p.protocol))
-			case w.Firewalld: // without --reload, which would drop other programs' rules
-				add := fmt.Sprintf(`firewall-cmd --zone="$zone" --add-rich-rule='rule family=ipv4 source address=%s port port=%s protocol=%s accept'`, peer, p.ports, p.protocol)
-				commands = append(commands, add+" --permanent", add)
+			case w.Firewalld:
+				rich = append(rich, fmt.Sprintf("--add-rich-rule='rule family=ipv4 source address=%s port port=%s protocol=%s accept'", peer, p.ports, p.protocol))
 			case w.IPTables:
 				rule := fmt.Sprintf("INPUT -s %s -p %s --dport %s -j ACCEPT", peer, p.protocol, ports)
 				stored = append(stored, fmt.Sprintf("iptables -w -C %s 2>/dev/null || iptables -w -I %[1]s", rule))
@@ -119,6 +115,11 @@ func (w *firewall) allow(peers []netip.Addr, device string) string {
 				stored = append(stored, fmt.Sprintf("nft list chain %s | grep -qF %s || nft insert rule %[1]s %[2]s", remote.Quote(chain), rule))
 			}
 		}
+	}
+	if len(rich) > 0 { // all at once, as firewall-cmd is slow; without --reload, which would drop other programs' rules
+		add := `firewall-cmd --zone="$zone" ` + strings.Join(rich, " \\\n")
+		commands = append(commands, "zone=$(firewall-cmd --get-zone-of-interface="+remote.Quote(device)+") || zone=$(firewall-cmd --get-default-zone)",
+			add+" --permanent", add)
 	}
 	if len(stored) > 0 {
 		commands = append(commands, stored...) // a rule that fails is not stored
