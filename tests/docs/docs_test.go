@@ -5,6 +5,7 @@
 // with a Docker Engine of its own, on an overlay of this machine's files, so that the
 // package is really installed there. Stand-ins are systemctl and scp (in machine), and
 // the images of registries. A directory stands in for a file server at /mnt/backups.
+// The machines have no sshd: tests/hosts runs the commands that need a laptop.
 package docs
 
 import (
@@ -56,22 +57,38 @@ func TestDocs(t *testing.T) {
 	if err := prepare(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	done := map[string]bool{"$ make test": true} // it runs this test
 	for _, page := range []string{"docs/guides/get-started.md", "docs/guides/from-compose.md", "README.md"} {
 		t.Run(strings.TrimSuffix(filepath.Base(page), ".md"), func(t *testing.T) {
 			steps := readSteps(t, page)
-			if page == "docs/guides/from-compose.md" { // these pages continue its example
+			switch page {
+			case "docs/guides/get-started.md":
+				steps = slices.Concat(readSteps(t, "docs/guides/by-hand.md"), withoutLaptop(t, steps))
+			case "docs/guides/from-compose.md": // these pages continue its example
 				steps = slices.Concat(steps, readSteps(t, "docs/guides/volumes.md"), readSteps(t, "docs/guides/backup.md"))
-			}
-			if page == "README.md" { // what it has from the guides is run once
-				steps = slices.DeleteFunc(steps, func(s step) bool { return done[s.String()] })
+			case "README.md": // make test runs this test
+				steps = slices.DeleteFunc(steps, func(s step) bool { return s.onLaptop() || s.command == "make test" })
 			}
 			follow(t, steps)
-			for _, step := range steps {
-				done[step.String()] = true
-			}
 		})
 	}
+}
+
+func (s step) onLaptop() bool { return slices.Contains(s.on, "laptop") }
+
+// withoutLaptop returns the steps of Get started for a cluster made by hand: from the first deploy on, with n1 in
+// the place of the laptop.
+func withoutLaptop(t *testing.T, steps []step) []step {
+	first := slices.IndexFunc(steps, func(s step) bool { return s.command == "cat hello.yaml" })
+	if first < 0 {
+		t.Fatal("Get started does not show hello.yaml")
+	}
+	steps = slices.DeleteFunc(steps[first:], func(s step) bool { return strings.HasPrefix(s.command, "orch context") })
+	for i, s := range steps {
+		if s.onLaptop() {
+			steps[i].on = []string{"n1"}
+		}
+	}
+	return steps
 }
 
 // follow runs the commands of a page, on machines of its own.

@@ -23,7 +23,7 @@ func (s step) String() string { return strings.Join(s.on, " ") + "$ " + s.comman
 
 var (
 	fence  = regexp.MustCompile("^```(.*)$")
-	prompt = regexp.MustCompile(`^((?:n\d )*n\d)?\$ (.+?)(?:  +# .*)?$`) // with a comment
+	prompt = regexp.MustCompile(`^(laptop|(?:n\d )*n\d)?\$ (.+?)(?:  +# .*)?$`) // with a comment
 	here   = regexp.MustCompile(`<<'(\w+)'`)                             // a here-document begins
 )
 
