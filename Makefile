@@ -89,7 +89,7 @@ test-engines: deps build ## pkg/docker, image copies and the demo on Docker Engi
 HOSTS ?= bookworm-ufw,trixie-ufw,trixie-firewalld
 test-hosts: ARCHS = amd64
 test-hosts: SYSTEMS = linux
-test-hosts: dist ## the package and the README's commands on virtual machines with systemd and a firewall (root); HOST_FLAGS=-containers is faster
+test-hosts: dist ## the README's commands, an upgrade and failures, from a laptop to bare virtual machines (root); HOST_FLAGS=-containers is faster
 	packaging/deps.sh hosts
 	$(GO) run ./tests/hosts -hosts $(HOSTS) $(HOST_FLAGS)
 

@@ -3,7 +3,11 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
+	"os"
+	"regexp"
 	"strings"
+	"time"
 )
 
 // The laptop is a machine like the others, without a Docker Engine. Its user is not root.
@@ -55,6 +59,65 @@ func (m *machine) admitLaptop(ctx context.Context) error {
 	}
 	_, err = m.site.user.run(ctx, fmt.Sprintf(`flock .ssh -c "sed -i '/^%s,/d' .ssh/known_hosts; echo '%[1]s,%s %s' >>.ssh/known_hosts"`,
 		m.name, m.addr, strings.TrimSpace(hostKey)))
+	return err
+}
+
+// typeIn runs a command in a terminal of the laptop's user, and agrees to its questions. It shows and returns the output.
+func (s *site) typeIn(ctx context.Context, command string) (string, error) {
+	say("laptop$ %s", command)
+	ctx, cancel := context.WithTimeout(ctx, s.patience)
+	defer cancel()
+	cmd := s.user.ssh(ctx, "-tt", "export TERM=dumb; "+command)
+	keyboard, err := cmd.StdinPipe()
+	if err != nil {
+		return "", err
+	}
+	user := &typist{keyboard: keyboard}
+	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = user, user, time.Second
+	if err := cmd.Run(); err != nil {
+		return user.screen.String(), fmt.Errorf("laptop$ %s: %w", command, err)
+	}
+	return user.screen.String(), nil
+}
+
+// typist reads a terminal, and answers the questions on it.
+type typist struct {
+	keyboard io.Writer
+	screen   strings.Builder
+}
+
+var answers = map[*regexp.Regexp]string{
+	regexp.MustCompile(`\[y/N\] $`):             "y",
+	regexp.MustCompile(`(?i)password[^\n]*: $`): sudoPassword,
+}
+
+func (t *typist) Write(p []byte) (int, error) {
+	t.screen.Write(p)
+	for question, answer := range answers {
+		if question.MatchString(t.screen.String()) {
+			fmt.Fprintln(t.keyboard, answer)
+		}
+	}
+	return os.Stderr.Write(p)
+}
+
+// refuses checks that a command of the laptop fails with a message that has all these texts.
+func (s *site) refuses(ctx context.Context, command string, texts ...string) error {
+	printed, err := s.typeIn(ctx, command)
+	if err == nil {
+		return fmt.Errorf("%s succeeds", command)
+	}
+	for _, text := range texts {
+		if !strings.Contains(printed, text) {
+			return fmt.Errorf("%s does not say %q", command, text)
+		}
+	}
+	return nil
+}
+
+// forgetClusters removes the laptop's contexts.
+func (s *site) forgetClusters(ctx context.Context) error {
+	_, err := s.user.run(ctx, "rm -rf .orch")
 	return err
 }
 

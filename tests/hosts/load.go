@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -27,7 +28,10 @@ func load(args []string) {
 			close(ended)
 		}()
 	}
-	client := &http.Client{Timeout: time.Minute, Transport: &http.Transport{DisableKeepAlives: true}}
+	client := &http.Client{Timeout: time.Minute, Transport: &http.Transport{
+		DisableKeepAlives: true,
+		TLSClientConfig:   &tls.Config{ServerName: namesHost, InsecureSkipVerify: true}, // the README's part checks certificates
+	}}
 	answered := 0
 	for i := 0; limit == 0 || i < limit; i++ {
 		if err := get(client, urls[i%len(urls)]); err != nil {
@@ -44,32 +48,42 @@ func load(args []string) {
 	fmt.Println("answered", answered)
 }
 
-// get checks that the server is the README's example, and sees this client's address.
+// namesHost is the host name of the stack "names".
+const namesHost = "names.internal"
+
+// portURL is the published port of the docs' example on the machine.
+func (m *machine) portURL() string { return "http://" + m.addr + ":8080" }
+
+// get checks that the docs' example answers. Behind a published port, it must see this client's address.
 func get(client *http.Client, url string) error {
-	response, err := client.Get(url)
+	request, err := http.NewRequest(http.MethodGet, url, nil)
+	if err != nil {
+		return err
+	}
+	want := "RemoteAddr: " + clientAddr + ":"
+	if request.URL.Scheme == "https" {
+		request.Host, want = namesHost, "RemoteAddr: "
+	}
+	response, err := client.Do(request)
 	if err != nil {
 		return err
 	}
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
-	if err == nil && !strings.Contains(string(text), "RemoteAddr: "+clientAddr+":") {
+	if err == nil && !strings.Contains(string(text), want) {
 		err = fmt.Errorf("%s answers %q", url, text)
 	}
 	return err
 }
 
-// ask sends count requests to machines; "0" sends them while f runs. It returns an error if one
+// ask sends count requests to the URLs; "0" sends them while f runs. It returns an error if one
 // request failed.
-func (s *site) ask(ctx context.Context, count string, f func(), machines ...*machine) error {
+func (s *site) ask(ctx context.Context, count string, f func(), urls ...string) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	args := []string{loadCommand, count}
-	for _, m := range machines {
-		args = append(args, "http://"+m.addr+":8080")
-	}
-	cmd := s.command(ctx, self, args...)
+	cmd := s.command(ctx, self, append([]string{loadCommand, count}, urls...)...)
 	in, out := io.Pipe()
 	var printed strings.Builder
 	cmd.Stdin, cmd.Stdout = in, &printed

@@ -21,7 +21,6 @@ type machine struct {
 	addr     string
 	mac      string
 	image    string // directory that image.sh has made
-	versions string // of its software
 	site     *site
 	process  *exec.Cmd
 	ended    chan struct{}
@@ -35,16 +34,41 @@ func (m *machine) makeImage(ctx context.Context, mirror string) error {
 	say("install Debian %s with %s, once", m.suite, m.firewall)
 	args := []string{m.suite, m.firewall, mirror, "http://" + relayAddr, m.image}
 	if m.docker {
-		args = append(args, "docker.io", "restic", "rsync")
-		if m.suite != "bookworm" {
-			args = append(args, "docker-cli")
-		}
+		args = append(args, m.enginePackages()...)
 	}
 	if !m.site.containers {
 		args = append(args, "linux-image-cloud-amd64", "apparmor")
 	}
 	_, err := output(exec.CommandContext(ctx, "tests/hosts/image.sh", args...))
 	return err
+}
+
+// enginePackages returns the packages that a node needs beside orch's.
+func (m *machine) enginePackages() []string {
+	if m.suite == "bookworm" {
+		return []string{"docker.io", "restic", "rsync"}
+	}
+	return []string{"docker.io", "docker-cli", "restic", "rsync"}
+}
+
+// reinstall makes the machine as it was at first.
+func (m *machine) reinstall(ctx context.Context) error {
+	m.off()
+	if err := m.boot(ctx); err != nil {
+		return err
+	}
+	return m.admitLaptop(ctx)
+}
+
+// reboot restarts the machine, and returns when its engine answers again.
+func (m *machine) reboot(ctx context.Context) error {
+	const which = "cat /proc/sys/kernel/random/boot_id"
+	before, err := m.run(ctx, which)
+	if err != nil {
+		return err
+	}
+	_, _ = m.run(ctx, "systemctl reboot") // the connection may break before it returns
+	return m.await(ctx, "", fmt.Sprintf(`[ "$(%s)" != %s ] && docker version`, which, strings.TrimSpace(before)))
 }
 
 // boot switches the machine on with a fresh disk, and waits until it has started.
@@ -110,14 +134,19 @@ func (m *machine) off() {
 	}
 }
 
+// ssh returns the test's own ssh to the machine, with options or a command.
+func (m *machine) ssh(ctx context.Context, args ...string) *exec.Cmd {
+	return m.site.command(ctx, "ssh", append([]string{"-F", m.site.sshConfig(), m.name}, args...)...)
+}
+
 // disconnect closes the test's shared SSH connection.
 func (m *machine) disconnect() {
-	_ = m.site.command(context.Background(), "ssh", "-F", m.site.sshConfig(), "-O", "exit", m.name).Run() // there may be none
+	_ = m.ssh(context.Background(), "-O", "exit").Run() // there may be none
 }
 
 // run runs a command on the machine and returns what it prints.
 func (m *machine) run(ctx context.Context, command string) (string, error) {
-	text, err := output(m.site.command(ctx, "ssh", "-F", m.site.sshConfig(), m.name, command))
+	text, err := output(m.ssh(ctx, command))
 	if err != nil {
 		return text, fmt.Errorf("%s$ %s: %w", m.name, command, err)
 	}

@@ -1,6 +1,6 @@
 // Command hosts installs orch on machines as users have them, and prints a table of what works
-// there. Each is a virtual machine with a release of Debian, its systemd, its Docker Engine and a
-// firewall that is switched on. The commands are those of the README.
+// there. Each is a virtual machine with a release of Debian, its systemd, sshd and a firewall that
+// is switched on. A fourth machine is the user's laptop. The commands are those of the README and the guides.
 //
 // The disks are installed once, from the mirror in the machine's apt configuration.
 package main
@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -22,7 +23,7 @@ type options struct {
 	hosts      []string
 	containers bool
 	keep       bool
-	upgrade    bool
+	parts      []string
 	release    string
 	cache      string
 	patience   time.Duration
@@ -54,16 +55,26 @@ func parseFlags(args []string) (options, error) {
 	hosts := flags.String("hosts", "bookworm-ufw,trixie-ufw,trixie-firewalld", "three `hosts`, each a release of Debian and a firewall; with -docker at the end, it has an engine")
 	flags.BoolVar(&opt.containers, "containers", false, "systemd containers instead of virtual machines: much faster, but they share this machine's kernel")
 	flags.BoolVar(&opt.keep, "keep", false, "run no test: keep the machines up until Ctrl-C, for commands by hand")
-	flags.BoolVar(&opt.upgrade, "upgrade", false, "only the upgrade of a release")
-	flags.StringVar(&opt.release, "release", "71dcfa0", "`commit` of the version that is upgraded")
+	var all []string
+	for _, p := range parts {
+		all = append(all, p.name)
+	}
+	selected := flags.String("parts", strings.Join(all, ","), "the `parts` of the test that run")
+	flags.StringVar(&opt.release, "release", "da97939", "`commit` of the version that is upgraded")
 	flags.StringVar(&opt.cache, "cache", "", "`directory` for disks (default: orch/hosts in the user's cache directory)")
 	flags.DurationVar(&opt.patience, "patience", 20*time.Minute, "`time` for one command, or for a machine to boot")
 	if err := flags.Parse(args); err != nil {
 		return opt, err
 	}
-	opt.hosts = strings.Split(*hosts, ",")
-	if len(opt.hosts) != 3 && !opt.keep {
-		err := fmt.Errorf("-hosts %s: the README's commands are for three", *hosts)
+	opt.hosts, opt.parts = strings.Split(*hosts, ","), strings.Split(*selected, ",")
+	var err error
+	switch {
+	case len(opt.hosts) != 3 && !opt.keep:
+		err = fmt.Errorf("-hosts %s: the README's commands are for three", *hosts)
+	case slices.ContainsFunc(opt.parts, func(name string) bool { return !slices.Contains(all, name) }):
+		err = fmt.Errorf("-parts %s: the parts are %s", *selected, strings.Join(all, ", "))
+	}
+	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return opt, err
 	}
@@ -84,7 +95,6 @@ func run(ctx context.Context, opt options) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.close()) }()
-	t := &trial{site: s, results: make(map[string]map[string]string)}
 	if err := s.boot(ctx); err != nil {
 		return err
 	}
@@ -93,7 +103,8 @@ func run(ctx context.Context, opt options) (err error) {
 		<-ctx.Done()
 		return nil
 	}
-	err = t.run(ctx, opt)
+	t := &trial{site: s, release: opt.release, cache: opt.cache}
+	err = t.run(ctx, opt.parts)
 	fmt.Print(t.table())
 	return err
 }

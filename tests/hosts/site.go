@@ -166,6 +166,14 @@ func (s *site) command(ctx context.Context, name string, args ...string) *exec.C
 	return exec.CommandContext(ctx, "ip", append([]string{"netns", "exec", s.netns, name}, args...)...)
 }
 
+// script runs a shell script on this machine, which finds the site in its environment.
+func (s *site) script(ctx context.Context, script string, env ...string) error {
+	cmd := exec.CommandContext(ctx, "sh", "-euc", script)
+	cmd.Env = append(s.environment(), env...)
+	_, err := output(cmd)
+	return err
+}
+
 // environment is that of scripts: NET and WORK, and the commands of writeAccess in PATH.
 func (s *site) environment() []string {
 	return append(os.Environ(), "NET="+s.netns, "WORK="+s.work, "PATH="+s.work+":"+os.Getenv("PATH"))
