@@ -76,7 +76,8 @@ func newRootCommand() *cobra.Command {
 	completeArguments(root, c) // of these commands: those below are about this machine, not the cluster
 	add("other", "Other",
 		newDaemonCommand(), newLabCommand(), newVersionCommand())
-	root.AddCommand(append(newGuardCommands(), newManCommand())...)
+	addHiddenCommands(root)
+	root.AddCommand(newManCommand())
 	if runtime.GOOS != "linux" {
 		refuseLinuxCommands(root)
 	}

@@ -5,6 +5,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/docker"
 	"github.com/orch-dev/orch/pkg/node"
 )
@@ -45,9 +46,25 @@ func newDaemonCommand() *cobra.Command {
 	return cmd
 }
 
-// newGuardCommands returns the hidden commands that the daemon starts.
-func newGuardCommands() []*cobra.Command {
-	return []*cobra.Command{newGuardCommand(), newPauseGuardCommand()}
+// addHiddenCommands adds the commands that only the daemon starts.
+func addHiddenCommands(root *cobra.Command) {
+	root.AddCommand(newGuardCommand(), newPauseGuardCommand())
+	http, _, _ := root.Find([]string{"http"})
+	http.AddCommand(newProxyCommand())
+}
+
+// newProxyCommand returns the command of the containers of the service orch-http.
+func newProxyCommand() *cobra.Command {
+	var task api.TaskID
+	cmd := &cobra.Command{
+		Use:    "serve",
+		Short:  "Answer requests for host names, as a task of the service orch-http",
+		Hidden: true,
+		Args:   cobra.NoArgs,
+		RunE:   func(cmd *cobra.Command, _ []string) error { return node.RunProxy(cmd.Context(), task) },
+	}
+	cmd.Flags().StringVar((*string)(&task), "task", "", "ID of this task")
+	return cmd
 }
 
 // newGuardCommand returns the command that the daemon starts on a node that runs singletons.

@@ -15,4 +15,4 @@ func newLabCommand() *cobra.Command {
 	return &cobra.Command{Use: "lab", Short: "Run a test cluster on this machine"}
 }
 
-func newGuardCommands() []*cobra.Command { return nil }
+func addHiddenCommands(*cobra.Command) {}

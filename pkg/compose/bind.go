@@ -20,7 +20,7 @@ var windowsPath = regexp.MustCompile(`^([A-Za-z]:[\\/]|\\\\)`)
 func (c *converter) bindSource(at string, v types.ServiceVolumeConfig) {
 	create := v.Bind == nil || bool(v.Bind.CreateHostPath)
 	switch {
-	case windowsPath.MatchString(v.Source):
+	case windowsPath.MatchString(v.Source) && path.IsAbs(v.Target): // otherwise, the letter is a volume's name
 		c.failAt(at, v.Source+" is a path of Windows, but a bind mount's path is the node's", notCopied)
 	case !path.IsAbs(v.Source):
 		c.failAt(at, fmt.Sprintf("the source %q is not an absolute path", v.Source), "")

@@ -12,6 +12,7 @@ import (
 	"github.com/orch-dev/orch/pkg/agent"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/docker"
+	"github.com/orch-dev/orch/pkg/door"
 	"github.com/orch-dev/orch/pkg/door/accesslog"
 	"github.com/orch-dev/orch/pkg/door/feed"
 	"github.com/orch-dev/orch/pkg/door/keeper"
@@ -62,3 +63,6 @@ func (m managerMetrics) Routes(context.Context, *api.Empty) (*api.RouteList, err
 	}
 	return &api.RouteList{Routes: frontdoor.ListRoutes(snap, time.Now())}, nil
 }
+
+// RunProxy is the program of the front door's containers, which the daemon starts.
+func RunProxy(ctx context.Context, task api.TaskID) error { return door.RunTask(ctx, task) }

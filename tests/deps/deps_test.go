@@ -184,7 +184,7 @@ var rules = map[string]rule{
 	"cmd/orch/internal/converge":   {ours: append(commandLine("cli", "cliflag", "humanize", "retry", "terminal"), "pkg/api", "pkg/overview", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/filter":     {outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/fit":        {pure: true},
-	"cmd/orch/internal/httpcmd":    {ours: append(commandLine("cli", "cliflag", "filter", "fit", "table", "templates"), "pkg/api", "pkg/door", "pkg/overview", "pkg/plain"), outside: []string{"github.com/spf13"}},
+	"cmd/orch/internal/httpcmd":    {ours: append(commandLine("cli", "cliflag", "filter", "fit", "table", "templates"), "pkg/api", "pkg/overview", "pkg/plain"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/humanize":   {ours: []string{"pkg/overview", "pkg/plain"}},
 	"cmd/orch/internal/inspect":    {ours: append(commandLine("cli", "templates"), "pkg/api"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/logs":       {ours: append(commandLine("cli", "cliflag", "retry", "terminal"), "pkg/api", "pkg/plain", "pkg/rpc"), outside: []string{"github.com/spf13"}},

@@ -20,7 +20,7 @@ func NewCommand(c *cli.Daemon) *cobra.Command {
 	return cli.NewGroup("http", "List host names, and what is wrong with them", `List the host names of services and their certificates. Services get host names in the compose file,
 with x-orch.http. The front door answers for all of them, at ports 80 and 443 of every node: the
 service orch-http, which exists as long as a service has a host name.`,
-		newListCommand(c), newRetryCommand(c), newServeCommand())
+		newListCommand(c), newRetryCommand(c))
 }
 
 // Apply adds the front door's settings that are on the command line to the request of `orch cluster update`.
