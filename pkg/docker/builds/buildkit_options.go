@@ -1,6 +1,7 @@
 package builds
 
 import (
+	"context"
 	"encoding/csv"
 	"errors"
 	"fmt"
@@ -148,10 +149,17 @@ func addDockerfile(opts *buildkit.SolveOpt, b *api.ImageBuild) error {
 		}
 	}
 	files.Add(name, &types.Stat{ModTime: now}, text)
-	opts.LocalMounts["dockerfile"] = files
+	opts.LocalMounts["dockerfile"] = slashed{files}
 	opts.FrontendAttrs["filename"] = name
 	opts.FrontendAttrs["dockerfilekey"] = "dockerfile"
 	return nil
+}
+
+// slashed converts paths for package staticfs, which does not know the separator of Windows.
+type slashed struct{ fsutil.FS }
+
+func (s slashed) Walk(ctx context.Context, target string, fn fs.WalkDirFunc) error {
+	return s.FS.Walk(ctx, filepath.ToSlash(target), fn)
 }
 
 // addDirectory gives BuildKit access to a directory.
