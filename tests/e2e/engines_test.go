@@ -79,11 +79,7 @@ func TestTwoEngines(t *testing.T) {
 		}
 	}
 
-	c.buildOnNodes(t, dir, func() {
-		for _, task := range c.mustServe(t, "built_web") {
-			images = append(images, task.Spec.Pin.ID)
-		}
-	})
+	c.buildOnNodes(t, dir, func() { images = append(images, c.mustServe(t, "built_web")[0].Spec.Pin.ID) })
 
 	registry := newProbeRegistry(t)
 	images = append(images, registry.id)
