@@ -72,14 +72,15 @@ func diagnose(cmd *cobra.Command, c *cli.Daemon, s *scope) ([]doctor.Finding, er
 // checkNewNodes is the doctor at the end of a setup, which prints only faults. It repeats a failed check, because
 // nodes need a moment to learn of a new one.
 func checkNewNodes(cmd *cobra.Command, c *cli.Daemon) error {
-	for attempt := 1; ; attempt++ {
+	// The last pause outlasts the managers' limit on diagnoses.
+	for pauses := []time.Duration{2 * time.Second, 4 * time.Second, 11 * time.Second}; ; pauses = pauses[1:] {
 		findings, err := diagnose(cmd, c, &scope{all: true})
+		failed := doctor.Worst(findings) == doctor.Fail
+		if (failed || api.CodeOf(err) == api.CodeUnavailable) && len(pauses) > 0 && retry.Pause(cmd.Context(), pauses[0]) == nil {
+			continue
+		}
 		if err != nil {
 			return err
-		}
-		failed := doctor.Worst(findings) == doctor.Fail
-		if failed && attempt < 4 && retry.Pause(cmd.Context(), 2*time.Second) == nil {
-			continue
 		}
 		if err := printFindings(cmd.OutOrStdout(), findings, false); err != nil || !failed {
 			return err

@@ -15,6 +15,9 @@ func firewall(f *node) []Finding {
 	switch {
 	case f.FirewallError != "":
 		return []Finding{ok("not tested: %s", f.FirewallError)}
+	case len(closed) > 0 && len(closed[0].From) == 0: // the cluster has no other node
+		return []Finding{bad(Warn, "`orch node add` opens these ports for a new node. For a node that joins by hand: "+openPorts(closed[0].FirewallRule, closed),
+			"%s drops packets from other machines to %s, which a second node will need", closed[0].Firewall, enumerate(numbers(closed)))}
 	case len(closed) > 0:
 		return Firewall(closed)
 	}

@@ -61,3 +61,17 @@ func TestFirewall(t *testing.T) {
 		})
 	}
 }
+
+// A cluster of one node works behind a closed firewall.
+func TestFirewallOfOnlyNode(t *testing.T) {
+	facts := healthy()
+	facts.Blocked = []api.Blocked{{Protocol: "tcp", Port: 2377, FirewallRule: api.FirewallRule{Firewall: api.UFW}}}
+	want := []Finding{{
+		Node: "n1", Level: Warn, Check: "firewall", See: seeDown,
+		Found: "ufw drops packets from other machines to 2377/tcp, which a second node will need",
+		Do:    "`orch node add` opens these ports for a new node. For a node that joins by hand: ufw allow 2377/tcp",
+	}}
+	if diff := cmp.Diff(want, faults(t, judge(facts))); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
