@@ -79,7 +79,7 @@ func (t *trial) otherCluster(ctx context.Context) error {
 	if _, err := t.typeIn(ctx, elsewhere+"orch cluster create root@n3"); err != nil {
 		return err
 	}
-	unchanged, err := t.remember(ctx, installed+firewallRules+"; orch node ls -q")
+	unchanged, err := t.remember(ctx, installed+firewallRules+"; grep -o 'clusterID[^,]*' /var/lib/orch/node.json")
 	if err != nil {
 		return err
 	}
