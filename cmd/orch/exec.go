@@ -93,7 +93,7 @@ func variables(env, files []string) (all []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		for i, line := range strings.Split(string(text), "\n") {
+		for i, line := range strings.Split(input.Text(text), "\n") {
 			line = strings.TrimLeft(strings.TrimSuffix(line, "\r"), " \t")
 			if line == "" || strings.HasPrefix(line, "#") {
 				continue

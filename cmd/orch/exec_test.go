@@ -13,7 +13,7 @@ import (
 func TestVariables(t *testing.T) {
 	t.Setenv("HANDS_HERE", "here")
 	file := filepath.Join(t.TempDir(), "env")
-	if err := os.WriteFile(file, []byte("# comment\n\nA=1\r\n  B=two words \nHANDS_HERE\nHANDS_NOWHERE\n"), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte("\ufeff# comment\n\nA=1\r\n  B=two words \nHANDS_HERE\nHANDS_NOWHERE\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	got, err := variables([]string{"A=3", "C=", "HANDS_HERE", "HANDS_NOWHERE"}, []string{file})

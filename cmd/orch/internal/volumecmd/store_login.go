@@ -113,13 +113,14 @@ func readLoginFile(flag, name string, check func([]byte) error) (string, error) 
 		return "", nil
 	}
 	content, err := input.ReadFile(name, maxLoginFile)
+	text := strings.ReplaceAll(input.Text(content), "\r\n", "\n") // as editors on Windows save it
 	if err == nil {
-		err = check(content)
+		err = check([]byte(text))
 	}
 	if err != nil {
 		return "", fmt.Errorf("%s %s: %w", flag, name, err)
 	}
-	return strings.TrimSpace(string(content)) + "\n", nil
+	return strings.TrimSpace(text) + "\n", nil
 }
 
 const sshKeyAdvice = "create a key for backups with `ssh-keygen -t ed25519 -N '' -f FILE`, and add FILE.pub to the server's authorized_keys"
