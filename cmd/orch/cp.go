@@ -145,7 +145,7 @@ func (t *transfer) write(from, path string) error {
 	}
 	dir, content := to.Path, io.NopCloser(t.cmd.InOrStdin())
 	if from != "-" {
-		dir, content, err = localfiles.Pack(from, t.follow, to)
+		dir, content, err = localfiles.Pack(from, t.follow, t.owners, to)
 	} else if !to.Dir {
 		err = fmt.Errorf("%s is no directory of the task: an archive needs one", path)
 	}
