@@ -25,6 +25,8 @@ type machine struct {
 	// name is the ssh destination, or the host name of a node without one.
 	name string
 	node *api.NodeEntry // nil for a new machine
+	// named is set for a node on the command line: an earlier run may not have finished with it.
+	named bool
 	// host and facts are nil for a node that ssh does not reach.
 	host     *remote.Host
 	facts    *facts
@@ -32,6 +34,9 @@ type machine struct {
 }
 
 func (m *machine) down() bool { return m.node != nil && m.node.State != api.NodeReady }
+
+// wanted reports whether the user has asked to set the machine up.
+func (m *machine) wanted() bool { return m.node == nil || m.named }
 
 func (m *machine) hostname() string {
 	if m.node != nil {
@@ -142,11 +147,12 @@ func (p *plan) addSoftware(c *change, offered []packages.File) error {
 	return nil
 }
 
-// openFirewall opens a machine's firewall for the other machines. Rules between two nodes stay as they are.
+// openFirewall opens a machine's firewall for the other machines. Rules between two nodes that the user has not
+// named stay as they are.
 func (p *plan) openFirewall(c *change) {
 	var peers []netip.Addr
 	for _, other := range p.changes {
-		if other != c && (c.node == nil || other.node == nil) && (c.facts == nil || !slices.Contains(c.facts.Firewall.Open, other.addr)) {
+		if other != c && (c.wanted() || other.wanted()) && (c.facts == nil || !slices.Contains(c.facts.Firewall.Open, other.addr)) {
 			peers = append(peers, other.addr)
 		}
 	}

@@ -53,6 +53,11 @@ func member(t *testing.T, n int, role api.Role, more string) *machine {
 	return m
 }
 
+func named(m *machine) *machine {
+	m.named = true
+	return m
+}
+
 func lost(t *testing.T, n int, role api.Role) *machine {
 	node := member(t, n, role, "").node
 	node.State = api.NodeDown
@@ -124,6 +129,9 @@ The node n2 is not reached by ssh. If it has a firewall, open TCP 2377 and 7946 
 			"root@n3 (n3, 10.0.0.3, Docker 26.1.5)\n  start orch\n  join as a worker\n"},
 		"interrupted between two promotions": {situation{machines: []*machine{member(t, 1, manager, ufw), member(t, 2, manager, ufw), member(t, 3, worker, ufw)}},
 			"root@n3 (n3, 10.0.0.3)\n  become a manager\n"},
+		"a node was not reached when another one joined": {situation{machines: []*machine{
+			member(t, 1, manager, ufw), member(t, 2, manager, ufw+"rule ufw allow from 10.0.0.3 to any port 7946:7948 proto udp"), named(member(t, 3, manager, "")),
+		}}, "root@n1 (n1, 10.0.0.1)\n  open orch's ports in ufw for 10.0.0.3\n"},
 		"done": {situation{machines: []*machine{member(t, 1, manager, ufw), member(t, 2, worker, ufw)}}, ""},
 	} {
 		if diff := cmp.Diff(c.want, outcome(c.situation)); diff != "" {

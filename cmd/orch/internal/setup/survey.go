@@ -48,7 +48,7 @@ func arrange(cluster string, nodes []api.NodeEntry, given []*machine) []*machine
 		node := &nodes[i]
 		switch at := slices.IndexFunc(given, func(m *machine) bool { return m.facts.nodeID() == node.ID }); {
 		case at >= 0 && given[at].facts.Cluster == cluster:
-			given[at].node = node
+			given[at].node, given[at].named = node, true
 			machines = append(machines, given[at])
 		case at < 0 || node.State == api.NodeReady:
 			machines = append(machines, &machine{name: node.Hostname, node: node})
