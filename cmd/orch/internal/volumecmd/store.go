@@ -15,6 +15,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/input"
 )
 
 func newStoreCommand(c *cli.Daemon) *cobra.Command {
@@ -96,7 +97,7 @@ func readStoreKey(stdin io.Reader, name string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("--key-file: %w", err)
 	}
-	key := strings.TrimSpace(string(content))
+	key := strings.TrimSpace(input.Text(content))
 	if key == "" || strings.ContainsAny(key, "\r\n") {
 		return "", errors.New("--key-file must have one line with the key, as `orch volume store key NAME -q` prints it")
 	}
