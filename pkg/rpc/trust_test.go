@@ -270,7 +270,7 @@ func TestOlderTLSIsRefused(t *testing.T) {
 					side = server
 				}
 				side.MinVersion, side.MaxVersion = tls.VersionTLS12, version
-				if err := handshake(t, client, server); (err != nil) != refused {
+				if err := shakeHands(t, client, server); (err != nil) != refused {
 					t.Errorf("raft %t, a %s of %s: %v, want a refusal: %t", raft, older, tls.VersionName(version), err, refused)
 				}
 			}
@@ -278,8 +278,8 @@ func TestOlderTLSIsRefused(t *testing.T) {
 	}
 }
 
-// handshake returns the errors of both sides.
-func handshake(t *testing.T, client, server *tls.Config) error {
+// shakeHands returns the errors of both sides.
+func shakeHands(t *testing.T, client, server *tls.Config) error {
 	near, far := net.Pipe()
 	defer near.Close()
 	defer far.Close()
