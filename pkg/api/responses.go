@@ -114,7 +114,7 @@ type Responder struct {
 	Task    TaskID `json:"task,omitempty"` // empty: the request was sent to no task
 }
 
-// TaskResponses are the responses of a task, including the 502 and 503 that orch sent in its place.
+// TaskResponses are the responses of a task, including the 502 and 503 that orch has sent for the task.
 type TaskResponses struct {
 	Responder
 	Responses

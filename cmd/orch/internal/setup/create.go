@@ -22,8 +22,8 @@ func NewCreateCommand(c *cli.Daemon, doctor Doctor) *cobra.Command {
 	n := &creation{run: run{daemon: c}, doctor: doctor}
 	cmd := n.define(&cobra.Command{
 		Use:   "create MACHINE...",
-		Short: "Set up machines over ssh, and make a cluster of them",
-		Long: `Set up machines over ssh, and make a cluster of them. The first three become managers; with fewer
+		Short: "Set up machines over ssh, and create a new cluster",
+		Long: `Set up machines over ssh, and create a new cluster. The first three become managers; with fewer
 machines, only the first. This computer gets a context for the cluster, which goes through ssh.
 
 ` + machinesHelp,
