@@ -30,16 +30,16 @@ type Store struct {
 // default socket. dir may be empty if no image is copied.
 func Open(host, dir string) (*Store, error) {
 	engine, err := dockerd.Connect(host)
-	return newStore(engine, dir), err
+	return storeIn(engine, dir), err
 }
 
 // OpenThrough is Open for an engine on another machine, which dial connects to.
 func OpenThrough(dial func(context.Context) (net.Conn, error), dir string) (*Store, error) {
 	engine, err := dockerd.Through(dial)
-	return newStore(engine, dir), err
+	return storeIn(engine, dir), err
 }
 
-func newStore(engine *dockerd.Connection, dir string) *Store {
+func storeIn(engine *dockerd.Connection, dir string) *Store {
 	i := &Store{engine: engine, dir: dir}
 	i.exports.unpack = i.unpackImage
 	return i
