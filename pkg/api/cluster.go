@@ -9,6 +9,8 @@ import (
 type Cluster struct {
 	Meta Meta   `json:"meta"`
 	ID   string `json:"id"`
+	// FounderFormat is the newest format of the version that created the cluster; 0 for versions before 0.3.
+	FounderFormat Format `json:"founderFormat,omitempty"`
 
 	// Pool is the CIDR of task addresses and virtual IPs.
 	Pool string `json:"pool"`

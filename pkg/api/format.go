@@ -96,10 +96,11 @@ func (s *Service) hasAccessRules() bool {
 }
 
 // FormatWarning tells the user that changes end the way back to older versions of orch. It returns ""
-// unless the changes raise the format of snap, which is the state before them.
+// unless the changes raise the format of snap, which is the state before them. A cluster has no way back
+// to a version older than its first one.
 func FormatWarning(snap *Snapshot, changes []Change) string {
 	format := FormatOf(changes)
-	if format == FormatFirst || format <= snap.Format() {
+	if format == FormatFirst || format <= snap.Format() || snap.Cluster != nil && format <= snap.Cluster.FounderFormat {
 		return ""
 	}
 	content := formats[format].content

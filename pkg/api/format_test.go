@@ -15,16 +15,17 @@ func TestFormatWarning(t *testing.T) {
 		state, changes []Change
 		want           string // empty: no warning
 	}{
-		"no change":                {nil, nil, ""},
-		"a plain service":          {nil, []Change{plain}, ""},
-		"the first secret":         {[]Change{plain}, []Change{secret}, "older than 0.1 can no longer read"},
-		"another secret":           {[]Change{secret}, []Change{secret}, ""},
-		"the first host name":      {[]Change{secret}, []Change{plain, routed}, "older than 0.2 can no longer read"},
-		"two formats at once":      {nil, []Change{routed, secret}, "older than 0.2 can no longer read"},
-		"an access rule":           {[]Change{routed}, []Change{guarded}, "need format 4"},
-		"the web page":             {[]Change{plain}, []Change{page}, "older than 0.2 can no longer read"},
-		"a host name after a page": {[]Change{page}, []Change{routed}, ""},
-		"a secret after a name":    {[]Change{routed}, []Change{secret}, ""},
+		"no change":                 {nil, nil, ""},
+		"a plain service":           {nil, []Change{plain}, ""},
+		"the first secret":          {[]Change{plain}, []Change{secret}, "older than 0.1 can no longer read"},
+		"another secret":            {[]Change{secret}, []Change{secret}, ""},
+		"the first host name":       {[]Change{secret}, []Change{plain, routed}, "older than 0.2 can no longer read"},
+		"two formats at once":       {nil, []Change{routed, secret}, "older than 0.2 can no longer read"},
+		"an access rule":            {[]Change{routed}, []Change{guarded}, "need format 4"},
+		"the web page":              {[]Change{plain}, []Change{page}, "older than 0.2 can no longer read"},
+		"a host name after a page":  {[]Change{page}, []Change{routed}, ""},
+		"a cluster of this version": {[]Change{{Cluster: &Cluster{FounderFormat: NewestFormat}}}, []Change{guarded}, ""},
+		"a secret after a name":     {[]Change{routed}, []Change{secret}, ""},
 	} {
 		got := FormatWarning((&Snapshot{}).With(c.state), c.changes)
 		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {

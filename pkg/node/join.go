@@ -48,7 +48,7 @@ func (n *node) Init(ctx context.Context, req *api.InitRequest) (*api.InitRespons
 		ID: api.NewID(rand.Reader), Pool: pool, GossipKey: api.NewGossipKey(rand.Reader), GossipKeySince: time.Now(),
 		LeaseTimeout: n.Lease, CertificateLife: n.CertificateLife,
 		WorkerToken: api.NewID(rand.Reader), ManagerToken: api.NewID(rand.Reader), Return: req.Return,
-		VXLANPort: ownPort(req.VXLANPort),
+		VXLANPort: ownPort(req.VXLANPort), FounderFormat: api.NewestFormat,
 	}
 	if err := cluster.ValidateSettings(); err != nil {
 		return nil, err
