@@ -24,7 +24,7 @@ func (s step) String() string { return strings.Join(s.on, " ") + "$ " + s.comman
 var (
 	fence  = regexp.MustCompile("^```(.*)$")
 	prompt = regexp.MustCompile(`^(laptop|(?:n\d )*n\d)?\$ (.+?)(?:  +# .*)?$`) // with a comment
-	here   = regexp.MustCompile(`<<'(\w+)'`)                             // a here-document begins
+	here   = regexp.MustCompile(`<<'(\w+)'`)                                    // a here-document begins
 )
 
 // readSteps returns the commands of a page, in order. Each stands behind a prompt, in a
