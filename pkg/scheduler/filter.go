@@ -98,7 +98,7 @@ func (p *planner) lasting(svc *api.Service, spec *api.TaskSpec, i int) *verdict 
 	if spec.Door && !n.Info.Has(api.FeatureAccessRules) && p.snap.HasAccessRules() { // it would drop the rules
 		return same(filterVersion, "of a version of orch without access rules for routes")
 	}
-	if p.imageless[spec.Image][i] {
+	if p.imageless[imageOf(spec)][i] {
 		text := "could not get the image " + spec.Image + " a moment ago"
 		return &verdict{filterImage, text, text, true}
 	}

@@ -127,7 +127,7 @@ func held(changes []api.Change, t *api.Task, why string, writer api.TaskID) []ap
 type planner struct {
 	*index
 	now       time.Time
-	imageless map[string]map[int]bool // nodes that could not get an image recently
+	imageless map[image]map[int]bool // nodes that could not get an image recently
 	unmet     map[api.Constraint]*verdict
 	shared    api.SharedVolumes
 	newest    map[api.ServiceID]map[api.SlotKey]*api.Task // see lastPlaced
@@ -135,9 +135,14 @@ type planner struct {
 	copies    map[string][]*api.VolumeCopy                // Cluster.Volumes by name
 }
 
+// image is one content of an image's name.
+type image struct{ name, id, digest string }
+
+func imageOf(spec *api.TaskSpec) image { return image{spec.Image, spec.Pin.ID, spec.Pin.Digest} }
+
 func newPlanner(x *index, now time.Time) *planner {
 	p := &planner{
-		index: x, now: now, imageless: map[string]map[int]bool{}, unmet: map[api.Constraint]*verdict{},
+		index: x, now: now, imageless: map[image]map[int]bool{}, unmet: map[api.Constraint]*verdict{},
 		shared: x.snap.SharedVolumes(), copies: map[string][]*api.VolumeCopy{},
 		newest: map[api.ServiceID]map[api.SlotKey]*api.Task{},
 	}
@@ -149,10 +154,11 @@ func newPlanner(x *index, now time.Time) *planner {
 	}
 	for _, t := range x.noImage {
 		if p.lately(t.EndedAt, imageMemory) {
-			if p.imageless[t.Spec.Image] == nil {
-				p.imageless[t.Spec.Image] = map[int]bool{}
+			missing := imageOf(&t.Spec)
+			if p.imageless[missing] == nil {
+				p.imageless[missing] = map[int]bool{}
 			}
-			p.imageless[t.Spec.Image][x.position[t.NodeID]] = true
+			p.imageless[missing][x.position[t.NodeID]] = true
 		}
 	}
 	return p

@@ -286,6 +286,10 @@ func TestPlanFilters(t *testing.T) {
 		{"the only node could not get the image",
 			newCluster("a").service("web", nil).task("1", "web", 1, "a", noImage(time.Second)).task("2", "web", 1, "", nil),
 			map[string]string{"2": "no suitable node: 1 could not get the image  a moment ago"}},
+		{"the only node could not get the image, which was then built again",
+			newCluster("a").service("web", nil).task("1", "web", 1, "a", func(t *api.Task) { noImage(time.Second)(t); t.Spec.Pin.ID = "sha256:lost" }).
+				task("2", "web", 1, "", nil),
+			map[string]string{"2": "a"}},
 		{"the only node could not get the image a minute ago",
 			newCluster("a").service("web", nil).task("1", "web", 1, "a", noImage(imageMemory)).task("2", "web", 1, "", nil),
 			map[string]string{"2": "a"}},
