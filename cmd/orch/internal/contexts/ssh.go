@@ -22,7 +22,7 @@ func (r *Access) UseSSH(ctx context.Context, hosts []*remote.Host) error {
 		if addrs[h], err = h.Addresses(ctx); err != nil {
 			return err
 		}
-		trial.SSH[h.String()] = h.String()
+		trial.SSH[sshKey(h, addrs[h], r.managerIPs())] = h.String()
 	}
 	nodes, err := trial.nodeAddresses(ctx)
 	if err != nil {
@@ -30,13 +30,26 @@ func (r *Access) UseSSH(ctx context.Context, hosts []*remote.Host) error {
 	}
 	r.SSH, r.LastSSH = map[string]string{}, ""
 	for _, h := range hosts {
-		key := h.String()
-		if at := slices.IndexFunc(nodes, func(addr netip.Addr) bool { return slices.Contains(addrs[h], addr) }); at >= 0 {
-			key = nodes[at].String()
-		}
-		r.SSH[key] = h.String()
+		r.SSH[sshKey(h, addrs[h], nodes)] = h.String()
 	}
 	return nil
+}
+
+// sshKey returns a machine's key in Access.SSH: its address if it is one of the nodes, or else its destination.
+func sshKey(h *remote.Host, own, nodes []netip.Addr) string {
+	if at := slices.IndexFunc(nodes, func(addr netip.Addr) bool { return slices.Contains(own, addr) }); at >= 0 {
+		return nodes[at].String()
+	}
+	return h.String()
+}
+
+func (r *Access) managerIPs() (addrs []netip.Addr) {
+	for _, manager := range r.Managers {
+		if addr, err := netip.ParseAddrPort(manager); err == nil {
+			addrs = append(addrs, addr.Addr())
+		}
+	}
+	return addrs
 }
 
 // nodeAddresses asks a manager for the nodes' addresses. A deployer may not list nodes, and gets the managers'.
@@ -53,11 +66,7 @@ func (r *Access) nodeAddresses(ctx context.Context) (addrs []netip.Addr, _ error
 			addrs = append(addrs, n.Addr)
 		}
 	case r.User.Role == api.UserDeployer && api.CodeOf(err) == api.CodeDenied:
-		for _, manager := range r.Managers {
-			if addr, err := netip.ParseAddrPort(manager); err == nil {
-				addrs = append(addrs, addr.Addr())
-			}
-		}
+		addrs = r.managerIPs()
 	default:
 		return nil, err
 	}

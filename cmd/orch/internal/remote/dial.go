@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"os"
 	"os/exec"
 	"regexp"
 	"strings"
@@ -48,7 +49,11 @@ func (h *Host) Dial(ctx context.Context, addr string, handshake func(context.Con
 		if err != nil {
 			return nil, err
 		}
-		return handshake(ctx, p)
+		conn, err := handshake(ctx, p)
+		if err != nil { // now: orch may exit before the closed pipe ends an ssh that still waits
+			_ = p.ssh.Kill()
+		}
+		return conn, err
 	}
 	conn, err := try("", "-W", addr, "--", h.destination)
 	if errors.Is(err, errNoForwarding) {
@@ -64,6 +69,7 @@ func (h *Host) Dial(ctx context.Context, addr string, handshake func(context.Con
 // pipe is a connection through the standard input and output of ssh. Its errors say why ssh has ended.
 type pipe struct {
 	net.Conn
+	ssh   *os.Process
 	ended atomic.Pointer[error]
 }
 
@@ -84,7 +90,7 @@ func startPipe(marker string, args []string) (*pipe, error) {
 		return nil, err
 	}
 	near, far := net.Pipe()
-	p := &pipe{Conn: near}
+	p := &pipe{Conn: near, ssh: ssh.Process}
 	go func() {
 		_, _ = io.Copy(stdin, far)
 		_ = stdin.Close()
