@@ -27,8 +27,9 @@ func newCopyCommand(c *cli.Daemon) *cobra.Command {
 		Short: "Copy files between a task and this machine",
 		Long: `Copy files and directories between a task and this machine: orch cp TASK:PATH LOCAL, or
 orch cp LOCAL TASK:PATH. A service stands for one of its running tasks. "-" is a tar archive on
-standard input or output. As with docker cp, copies belong to you here and to root in the task. A
-directory is copied into an existing one, and "DIRECTORY/." stands for its content.
+standard input or output. As with docker compose cp, copies belong to you here, and keep the numbers
+of their user and group in the task. A directory is copied into an existing one, and "DIRECTORY/."
+stands for its content.
 
 Files can also be copied from a task that has exited by itself and was not replaced, such as a
 finished job. Its node keeps the container for 24 hours: the newest 20, with 1 GB in all.`,
@@ -145,7 +146,7 @@ func (t *transfer) write(from, path string) error {
 	}
 	dir, content := to.Path, io.NopCloser(t.cmd.InOrStdin())
 	if from != "-" {
-		dir, content, err = localfiles.Pack(from, t.follow, t.owners, to)
+		dir, content, err = localfiles.Pack(from, t.follow, to)
 	} else if !to.Dir {
 		err = fmt.Errorf("%s is no directory of the task: an archive needs one", path)
 	}

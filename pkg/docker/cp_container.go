@@ -60,8 +60,7 @@ func (e *Engine) ReadFiles(ctx context.Context, id api.TaskID, name string) (api
 	return api.PathInfo{Path: name, Exists: true, Dir: res.Stat.Mode.IsDir()}, res.Content, dockerd.ForUsers(err)
 }
 
-// WriteFiles unpacks an archive into a directory of a task. The files have the archive's owners; with owners,
-// those of a task with a user belong to that user.
+// WriteFiles unpacks an archive into a directory of a task. Without owners, the files keep the archive's owners.
 func (e *Engine) WriteFiles(ctx context.Context, id api.TaskID, dir string, owners bool, archive io.Reader) error {
 	app, err := e.applicationOf(ctx, id)
 	if err != nil {

@@ -26,7 +26,7 @@ func TestCopyNames(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		dir, content, err := localfiles.Pack(filepath.Join(local, "dir")+from, false, false, info)
+		dir, content, err := localfiles.Pack(filepath.Join(local, "dir")+from, false, info)
 		if err != nil {
 			return err
 		}

@@ -19,9 +19,8 @@ import (
 )
 
 // Pack returns an archive of a local path, and the task's directory in which to unpack it, so that
-// the path becomes the given path of the task. follow: copy what a symbolic link refers to. owners: keep the
-// numbers of users and groups; otherwise the files belong to root.
-func Pack(name string, follow, owners bool, to api.PathInfo) (dir string, content io.ReadCloser, err error) {
+// the path becomes the given path of the task. follow: copy what a symbolic link refers to.
+func Pack(name string, follow bool, to api.PathInfo) (dir string, content io.ReadCloser, err error) {
 	name, err = localPath(name)
 	if err != nil {
 		return "", nil, err
@@ -30,12 +29,7 @@ func Pack(name string, follow, owners bool, to api.PathInfo) (dir string, conten
 	if err != nil {
 		return "", nil, err
 	}
-	parent, base := archive.SplitPathDirEntry(from.Path)
-	options := archive.TarResourceRebaseOpts(base, from.RebaseName)
-	if !owners { // the engine always takes the archive's owners
-		options.ChownOpts = &archive.ChownOpts{}
-	}
-	packed, err := archive.TarWithOptions(parent, options)
+	packed, err := archive.TarResource(from)
 	if err != nil {
 		return "", nil, err
 	}

@@ -12,8 +12,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-
-	"github.com/orch-dev/orch/pkg/api"
 )
 
 func tarOf(t *testing.T, headers ...tar.Header) io.Reader {
@@ -93,29 +91,5 @@ func TestUnpack(t *testing.T) {
 	}
 	if text, err := os.ReadFile(filepath.Join(dir, "old")); err != nil || string(text) != "new" {
 		t.Errorf("%q, %v", text, err)
-	}
-}
-
-func TestPackedOwners(t *testing.T) {
-	file, user := filepath.Join(t.TempDir(), "seed.sql"), os.Getuid()
-	if err := os.WriteFile(file, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if user == 0 {
-		user = 1000
-		if err := os.Chown(file, user, user); err != nil {
-			t.Fatal(err)
-		}
-	}
-	for owners, want := range map[bool]int{false: 0, true: user} {
-		_, content, err := Pack(file, false, owners, api.PathInfo{Path: "/tmp", Exists: true, Dir: true})
-		if err != nil {
-			t.Fatal(err)
-		}
-		h, err := tar.NewReader(content).Next()
-		if err != nil || h.Name != "seed.sql" || h.Uid != want {
-			t.Errorf("owners %t: %+v, %v, want seed.sql of the user %d", owners, h, err, want)
-		}
-		content.Close()
 	}
 }
