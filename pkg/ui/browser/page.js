@@ -123,16 +123,17 @@ function parse(html) {
   return template.content;
 }
 
-// allowBreaks lets long names wrap after their separators, such as _ and /. Short names stay whole. Only
-// 32 characters without a separator, as in a digest, may break anywhere else.
+// allowBreaks lets long names wrap after their separators, such as _ and /. Short names stay whole, except
+// at the head of a table's row on a phone. Only 32 characters without a separator, as in a digest, may break anywhere else.
 function allowBreaks(parent) {
-  const long = /\S{21,}/g;
   const texts = [];
   for (const walker = document.createTreeWalker(parent, NodeFilter.SHOW_TEXT); walker.nextNode();) texts.push(walker.currentNode);
-  for (const text of texts.filter(text => text.data.match(long) && !text.parentElement?.closest('option'))) {
-    const parts = text.data.replace(long, name => name.replace(/(?<=[\p{L}\d])[_./:@=,]+|[^_./:@=,-]{32}/gu, '$&\0')).split('\0');
+  for (const text of texts.filter(text => !text.parentElement?.closest('option'))) {
+    const short = !/\S{21}/.test(text.data);
+    if (short && !text.parentElement?.closest('tbody th a')) continue;
+    const parts = text.data.replace(short ? /\S+/g : /\S{21,}/g, name => name.replace(/(?<=[\p{L}\d])[_./:@=,]+|[^_./:@=,-]{32}/gu, '$&\0')).split('\0');
     const span = document.createElement('span');
-    span.append(...parts.flatMap(part => [document.createElement('wbr'), part]).slice(1));
+    span.append(...parts.flatMap(part => [Object.assign(document.createElement('wbr'), {className: short ? 'narrow' : ''}), part]).slice(1));
     text.replaceWith(span);
   }
   return parent;
