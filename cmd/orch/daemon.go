@@ -5,6 +5,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/docker"
 	"github.com/orch-dev/orch/pkg/node"
@@ -60,7 +61,7 @@ func newProxyCommand() *cobra.Command {
 		Use:    "serve",
 		Short:  "Answer requests for host names, as a task of the service orch-http",
 		Hidden: true,
-		Args:   cobra.NoArgs,
+		Args:   cli.NoArgs,
 		RunE:   func(cmd *cobra.Command, _ []string) error { return node.RunProxy(cmd.Context(), task) },
 	}
 	cmd.Flags().StringVar((*string)(&task), "task", "", "ID of this task")

@@ -137,7 +137,7 @@ type Forward struct {
 type Copy struct {
 	Action CopyAction `json:"action"`
 	Path   string     `json:"path"`             // for CopyWrite, a directory
-	Owners bool       `json:"owners,omitempty"` // keep the archive's users and groups; otherwise, files belong to root
+	Owners bool       `json:"owners,omitempty"` // as docker cp --archive
 }
 
 // CopyAction is what a Copy does.
