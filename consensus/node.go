@@ -125,6 +125,9 @@ func (n *Node) open(timeout time.Duration, current bool) error {
 		Stream:  n.cfg.Transport.open(),
 		MaxPool: 3,
 		Timeout: rpcTimeout,
+		// No pipelining. It can deadlock when a follower refuses entries, as with a full disk: the follower then
+		// gets only heartbeats until the leader changes (https://github.com/hashicorp/raft/issues/612).
+		MaxRPCsInFlight: 1,
 	})
 	r, err := n.newRaft(conf, trans)
 	if err != nil {
