@@ -16,6 +16,11 @@ type upload struct {
 }
 
 func (u *upload) Read(p []byte) (int, error) {
+	// A request's writer reads once more after the end. By then the answer may have begun, and the server has
+	// closed the body: that error would end the connection to the task.
+	if u.ended.Load() {
+		return 0, io.EOF
+	}
 	u.begun.Store(true)
 	n, err := u.Reader.Read(p)
 	if err == io.EOF {
