@@ -83,7 +83,7 @@ func portsOf(text string) (first, last uint64) {
 }
 
 // covers reports whether g includes another grant. In names, * stands for any text. A path does not include the
-// paths below it, because a task could make one of them a symbolic link.
+// paths below it, because a task could make such a path a symbolic link.
 func (g Grant) covers(other Grant) bool {
 	kind, have := g.parts()
 	otherKind, want := other.parts()
