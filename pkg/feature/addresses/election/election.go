@@ -40,6 +40,9 @@ const (
 	routedLinger = time.Minute
 	// successorWait is how long a holder that must hand over waits for a successor.
 	successorWait = 3 * time.Second
+	// settling is how long a successor stays although there is a better node. Otherwise an address would follow
+	// each exit of a service that keeps crashing.
+	settling = 30 * time.Second
 )
 
 // Claim says that a node holds an address. The zero value is no claim.
@@ -91,10 +94,10 @@ type Address struct {
 	Unfit  string // why this node cannot hold the address; a holder hands it over
 	// Unplugged: the node has no working interface for the address, so a holder lets go at once. Unfit is set too.
 	Unplugged bool
-	// Better are the nodes that would serve more clients, and Lacks says why. While one of them can hold the address,
-	// this node reports Lacks as Unfit. As the holder, it waits for a successor without a limit.
+	// Better lists the nodes that answer more ports than this one. If one of them can hold the address, this node
+	// reports itself as unfit. A holder keeps the address until that node has taken it.
 	Better []api.NodeID
-	Lacks  string
+	Lacks  string // the reason that it then reports
 }
 
 // Input is what a node knows at one moment.

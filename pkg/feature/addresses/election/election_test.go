@@ -53,6 +53,20 @@ func TestBetterNode(t *testing.T) {
 	w.stays(long, "b")
 }
 
+// A global service crashes on the holder every few seconds.
+func TestBetterNodeKeepsChanging(t *testing.T) {
+	w := newWorld(t, 3, addrA)
+	a, b := w.node("a"), w.node("b")
+	a.better = []api.NodeID{"b", "c"}
+	w.served(time.Second)
+	w.want("b")
+
+	a.better, b.better = nil, []api.NodeID{"a", "c"}
+	w.stays(settling-2*time.Second, "b")
+	w.served(3 * time.Second)
+	w.want("a")
+}
+
 func TestPowerCut(t *testing.T) {
 	for _, nodes := range []int{2, 3, 4, 5} {
 		t.Run(fmt.Sprint(nodes), func(t *testing.T) {

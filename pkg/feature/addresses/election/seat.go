@@ -20,6 +20,7 @@ type seat struct {
 
 	listens time.Time // end of the warm-up
 	lingers time.Time // until then the node serves the address without a claim
+	settles time.Time // until then a successor ignores better nodes; zero afterwards
 
 	// Since when a condition has been true; zero while it is false.
 	open     time.Time // the address needs a holder, and this node could be it
@@ -76,7 +77,7 @@ func (s *seat) forget(in Input, suspected map[api.NodeID]bool) {
 // unfit returns why this node cannot hold the address, or leaves it to a better node; "" if neither is so.
 func (s *seat) unfit() string {
 	can := func(id api.NodeID) bool { p, reports := s.peers[id]; return reports && p.Unfit == "" }
-	if s.Unfit == "" && !s.claim.Chosen && slices.ContainsFunc(s.Better, can) {
+	if s.Unfit == "" && !s.claim.Chosen && s.settles.IsZero() && slices.ContainsFunc(s.Better, can) {
 		return s.Lacks
 	}
 	return s.Unfit
@@ -116,6 +117,9 @@ func (s *seat) defend(in Input) {
 	waited := track(&s.leaving, holds && s.Unfit != "", in.Now)
 	if s.Unplugged {
 		s.claim, s.lingers = Claim{}, time.Time{}
+	}
+	if s.claim.Term == 0 || in.Now.After(s.settles) {
+		s.settles = time.Time{}
 	}
 	if s.claim.Term == 0 {
 		return
@@ -178,6 +182,9 @@ func (s *seat) contend(in Input, load map[api.NodeID]int) {
 	case !s.agreed.IsZero():
 		if agreed >= myTurn {
 			s.take(handover && holders[0].Weak, in.Now)
+			if handover {
+				s.settles = in.Now.Add(settling)
+			}
 		}
 	case open >= wait+myTurn && !s.heldForOthers() && (s.Routed || s.probe.says(false, s.open, in.Now)):
 		s.take(true, in.Now)
