@@ -105,6 +105,13 @@ func (m *machine) boot(ctx context.Context) error {
 // booted succeeds when all units have started or failed.
 const booted = "systemctl is-system-running --wait | grep -E 'running|degraded'"
 
+// processors are QEMU's models by accelerator. Emulation is slow at five levels of page tables, and copies strings byte by byte.
+var processors = map[string]string{"kvm": "host", "tcg": "max,-la57,-erms,-fsrm"}
+
+// forEmulation are arguments of the kernel that spare an emulated processor work, and keep its fast clock. With random
+// addresses, QEMU translates a program's code again at each start, which then takes five times as long.
+const forEmulation = "norandmaps mitigations=off init_on_alloc=0 tsc=reliable no_timer_check "
+
 // start switches the machine on. It ends with this process.
 func (m *machine) start() error {
 	file := func(name string) string { return filepath.Join(m.image, name) }
@@ -115,10 +122,10 @@ func (m *machine) start() error {
 			m.site.netns, m.name, file("disk"), m.mac, arguments)
 	} else {
 		cmd = m.site.command(context.Background(), "qemu-system-x86_64", "-nodefaults", "-display", "none",
-			"-accel", m.site.accel, "-cpu", map[string]string{"kvm": "host", "tcg": "max"}[m.site.accel], "-smp", "1", "-m", "2048",
+			"-accel", m.site.accel, "-cpu", processors[m.site.accel], "-smp", "1", "-m", "2048",
 			"-monitor", "unix:"+filepath.Join(m.site.work, m.name+".monitor")+",server,nowait",
 			"-serial", "stdio", "-kernel", file("vmlinuz"), "-initrd", file("initrd.img"),
-			"-append", "root=LABEL=root rw console=ttyS0 no_timer_check systemd.show_status=0 "+arguments,
+			"-append", "root=LABEL=root rw console=ttyS0 systemd.show_status=0 "+forEmulation+arguments,
 			"-drive", "if=virtio,format=raw,snapshot=on,cache=unsafe,file="+file("disk"),
 			"-netdev", "tap,id=net,script=no,downscript=no,ifname="+m.name,
 			"-device", "virtio-net-pci,netdev=net,addr=3,mac="+m.mac, "-device", "virtio-rng-pci")
