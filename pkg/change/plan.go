@@ -61,6 +61,7 @@ func Make(in Input, edits ...Edit) (*Plan, error) {
 			return nil, err
 		}
 	}
+	p.followFiles()
 	p.followPreStart()
 	p.reopenSlots()
 	if err := p.check(); err != nil {

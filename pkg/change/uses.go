@@ -6,6 +6,24 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
+// followFiles gives a service that rolls back to a removed secret or config the one that has its name today.
+func (p *Plan) followFiles() {
+	for _, o := range p.Outcomes {
+		if o.Action != api.ActionRollingBack {
+			continue
+		}
+		next := *p.after.Services[o.Service.ID]
+		next.Spec.Task.Files = slices.Clone(next.Spec.Task.Files)
+		for i, ref := range next.Spec.Task.Files {
+			if today := p.after.FileByName(ref.Class, ref.Name); today != nil && p.after.Files[ref.ID] == nil {
+				next.Spec.Task.Files[i].ID = today.ID
+				p.Warn("%s %s has today's content: the earlier one was removed", ref.Class, ref.Name)
+				p.Add(api.Change{Service: &next})
+			}
+		}
+	}
+}
+
 // touchUsed returns unchanged copies of the files and networks that services start to use
 // with these changes, which lead from snap to after. Writing them makes a removal at the same time fail as a conflict.
 func touchUsed(snap, after *api.Snapshot, changes []api.Change) ([]api.Change, error) {
@@ -33,7 +51,7 @@ func touchUsed(snap, after *api.Snapshot, changes []api.Change) ([]api.Change, e
 			switch {
 			case old.Task.Uses(ref.ID):
 			case file == nil: // a rollback needs it
-				return nil, api.Errorf(api.CodeNotFound, "service %s needs the %s %s, which was removed: create it again, and deploy the stack", c.Service.Spec.Name, ref.Class, ref.Name)
+				return nil, api.Errorf(api.CodeNotFound, "service %s needs the %s %s, which was removed: create it again with `orch %[2]s create %[3]s FILE`", c.Service.Spec.Name, ref.Class, ref.Name)
 			default:
 				touch(api.Change{File: file})
 			}

@@ -75,9 +75,17 @@ func released(p *change.Plan) map[string]*api.Release {
 	return releases
 }
 
-// deploys reports whether a deploy changes anything that users see.
+// deploys reports whether a deploy changes anything that users see. A new login for a registry is not such a change.
 func deploys(p *change.Plan) bool {
-	return slices.ContainsFunc(p.Outcomes, func(o change.Outcome) bool { return o.Action != api.ActionUnchanged }) ||
+	seen := func(o change.Outcome) bool {
+		if old := p.Before().Services[o.Service.ID]; old != nil && o.Action == api.ActionUpdated {
+			next := o.Service.Spec
+			next.Task.RegistryAuth = old.Spec.Task.RegistryAuth
+			return !reflect.DeepEqual(old.Spec, next)
+		}
+		return o.Action != api.ActionUnchanged
+	}
+	return slices.ContainsFunc(p.Outcomes, seen) ||
 		slices.ContainsFunc(p.Changes, func(c api.Change) bool { return c.File != nil || c.Network != nil })
 }
 

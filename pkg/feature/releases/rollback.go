@@ -52,7 +52,8 @@ func planRollback(snap *api.Snapshot, req *api.RollBackStackRequest) (*rollback,
 }
 
 // target returns the place of the release that a request means. By default that is the last successful release
-// before the present one. A rollback stands for the release that it has restored, so a second one goes further back.
+// before the present one that differs from it. A rollback stands for the release that it has restored, so a second
+// one goes further back.
 func (h history) target(req *api.RollBackStackRequest) (int, error) {
 	if req.To != 0 {
 		return h.index(req.To)
@@ -66,7 +67,7 @@ func (h history) target(req *api.RollBackStackRequest) (int, error) {
 		switch {
 		case r.Number == present && r.RollbackTo != 0 && r.Outcome != api.ReleaseFailed:
 			present = r.RollbackTo
-		case r.Number < present && r.Outcome == api.ReleaseSucceeded:
+		case r.Number < present && r.Outcome == api.ReleaseSucceeded && !h[at].sameAs(h.last()):
 			return at, nil
 		}
 	}

@@ -76,6 +76,28 @@ func TestDefaultTarget(t *testing.T) {
 	equal(t, "error", "stack shop is at the state of release 1, and has no successful release before it: choose one with --to (see `orch stack history shop`)", fmt.Sprint(err))
 }
 
+// CI has another login at each deploy.
+func TestRollbackAfterANewLogin(t *testing.T) {
+	c := newCluster(t)
+	for i, image := range []string{"web:1", "web:2", "web:2"} {
+		web := service("web", image)
+		web.Task.RegistryAuth = &api.RegistryAuth{Password: fmt.Sprint(i)}
+		c.do(deploy(web))
+	}
+	c.rollBack(0)
+	equal(t, "history", []string{"1 web:1: succeeded", "2 web:2: succeeded", "3 web:1 to 1: succeeded"}, c.history())
+}
+
+// The failed release has been reverted by a deploy of the old file.
+func TestRollbackSkipsThePresentState(t *testing.T) {
+	c := newCluster(t)
+	for _, image := range []string{"web:1", "web:2", "bad", "web:2"} {
+		c.do(deploy(service("web", image)))
+	}
+	c.rollBack(0)
+	equal(t, "image", "web:1", c.snap().ServiceByName("shop_web").Spec.Task.Image)
+}
+
 func TestRemovedSecret(t *testing.T) {
 	c := newCluster(t)
 	c.do(withFile(deploy(service("web", "web:1")), api.ClassSecret, "key", "hunter22"))
@@ -89,6 +111,27 @@ func TestRemovedSecret(t *testing.T) {
 
 	c.commit(api.Change{File: change.NewFile(api.FileSpec{Class: api.ClassSecret, Name: "key", Data: []byte("anew")}, "", c.newID, c.now)})
 	equal(t, "warnings", []string{"secret key keeps today's content: the history does not have its content of release 1"}, c.rollBack(1).Warnings)
+	equal(t, "files", []string{"anew"}, c.contents("shop_web"))
+}
+
+// The rollback of one service gives the same advice, and it works.
+func TestRemovedSecretOfAService(t *testing.T) {
+	c := newCluster(t)
+	create := func(content string) {
+		c.commit(api.Change{File: change.NewFile(api.FileSpec{Class: api.ClassSecret, Name: "key", Data: []byte(content)}, "", c.newID, c.now)})
+	}
+	create("first")
+	d := withFile(deploy(service("web", "web:1")), api.ClassSecret, "key", "")
+	d.Files[0].External, d.Files[0].Data = true, nil
+	c.do(d)
+	c.do(deploy(service("web", "web:2")))
+	c.commit(api.DeleteFile(c.snap().FileByName(api.ClassSecret, "key")))
+	back := change.Steer{SteerRequest: &api.SteerRequest{Service: "shop_web", Action: api.SteerRollback}}
+	_, err := c.plan(back)
+	equal(t, "error", "service shop_web needs the secret key, which was removed: create it again with `orch secret create key FILE`", fmt.Sprint(err))
+
+	create("anew")
+	equal(t, "warnings", []string{"secret key has today's content: the earlier one was removed"}, c.do(back).Consequences().Warnings)
 	equal(t, "files", []string{"anew"}, c.contents("shop_web"))
 }
 

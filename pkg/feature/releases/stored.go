@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -93,6 +94,14 @@ func (s stored) read(c *content) (r api.Release, _ error) {
 	}
 	r.Outcome, r.Why = s.outcome(), s.Labels[labelWhy]
 	return r, nil
+}
+
+// sameAs reports whether two releases have the same content.
+func (s stored) sameAs(other stored) bool {
+	var a, b content
+	_, errA := s.read(&a)
+	_, errB := other.read(&b)
+	return errA == nil && errB == nil && reflect.DeepEqual(a, b)
 }
 
 // history has releases, oldest first.
