@@ -48,6 +48,8 @@ type ImageStatus struct {
 	Platforms PlatformList `json:",omitempty"`
 	// Pulling is set while the node pulls the image by its digest, and makes progress.
 	Pulling bool `json:",omitempty"`
+	// LoginRefused is set if the registry has not accepted the request's credentials.
+	LoginRefused bool `json:",omitempty"`
 }
 
 // ImageStatusRequest asks a node for the ImageStatus of an image.

@@ -70,6 +70,7 @@ type lookupKey struct {
 type imageLookup struct {
 	lookupKey
 	auth   *api.RegistryAuth
+	login  bool            // auth is from this request, and replaces the stored one
 	users  []api.Placement // of the services with the image
 	beside api.NodeID      // node of the command
 	inUse  api.ImagePin    // of any service with an image of this name
@@ -94,6 +95,9 @@ func (l *imageLookup) settle(ask func() []imageAnswer) {
 			l.asked = ask()
 			if i := slices.IndexFunc(l.asked, func(a imageAnswer) bool { return a.status.Pullable }); i >= 0 {
 				l.registry = l.asked[i].status.Digest
+			} else if l.login && l.deployed.Digest != "" && slices.ContainsFunc(l.asked, func(a imageAnswer) bool { return a.status.LoginRefused }) {
+				l.problem = fmt.Sprintf("image %s: no node can pull it (%s)", l.image, reasons(l.asked))
+				return
 			}
 		}
 		if l.take(from) {

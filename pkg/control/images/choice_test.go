@@ -130,6 +130,22 @@ func TestImageOfKnownContent(t *testing.T) {
 	}
 }
 
+// A wrong login neither passes for a deploy nor replaces the stored one. If the stored one has expired, the image stays.
+func TestRefusedLogin(t *testing.T) {
+	for login, want := range map[bool]string{
+		true:  "image i: no node can pull it (n1: refused)",
+		false: "no registry provided it, so the deployed one stays (n1: refused)",
+	} {
+		l := &imageLookup{lookupKey: lookupKey{image: "i", rule: ruleNewest, deployed: api.ImagePin{Digest: "d1"}}, login: login}
+		l.settle(func() []imageAnswer {
+			return []imageAnswer{{&api.Node{Hostname: "n1"}, api.ImageStatus{LoginRefused: true, Reason: "refused"}}}
+		})
+		if l.problem+l.silence != want {
+			t.Errorf("new login %t: problem %q, warning %q", login, l.problem, l.silence)
+		}
+	}
+}
+
 // Images whose registry fails in the same way share a warning.
 func TestSilencesAreListedOnce(t *testing.T) {
 	got := silences([]*imageLookup{{lookupKey: lookupKey{image: "b"}, silence: "why"}, {lookupKey: lookupKey{image: "a"}, silence: "why"}, {lookupKey: lookupKey{image: "c"}}})

@@ -57,6 +57,7 @@ func (s *Server) pinServices(ctx context.Context, req *api.DeployRequest) (Pinne
 		l := lookups[key]
 		if l == nil {
 			l = &imageLookup{lookupKey: key, beside: beside, inUse: pinInUse(users, key.image), auth: change.Credentials(spec.Task.RegistryAuth, key.image, old)}
+			l.login = spec.Task.RegistryAuth != nil
 			if key.deployed != (api.ImagePin{}) {
 				l.since = old.UpdatedAt
 			}
