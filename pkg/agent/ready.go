@@ -31,7 +31,7 @@ func (r *taskRunner) observe(ctx context.Context, t *api.Task, state api.Contain
 	if err := r.agent.attach(ctx, t, state.NetNS); err != nil {
 		return err
 	}
-	status := api.TaskStatus{State: api.TaskRunning, ContainerID: state.ContainerID}
+	status := api.TaskStatus{State: api.TaskRunning, ContainerID: state.ContainerID, OutOfMemory: state.OOMKilled}
 	if state.Paused && r.status.State != api.TaskRunning {
 		r.awaitResume()
 		status.State = api.TaskStarting

@@ -181,7 +181,7 @@ func (r *taskRunner) exited(ctx context.Context, t *api.Task, state api.Containe
 		r.again = pollInterval
 		return
 	}
-	status := api.TaskStatus{State: api.TaskComplete, ExitCode: state.ExitCode, ContainerID: state.ContainerID}
+	status := api.TaskStatus{State: api.TaskComplete, ExitCode: state.ExitCode, ContainerID: state.ContainerID, OutOfMemory: state.OOMKilled}
 	switch {
 	case !state.SandboxRunning:
 		status.State, status.Message = api.TaskShutdown, "its node's container engine was stopped"
@@ -208,8 +208,10 @@ func (r *taskRunner) explain(ctx context.Context, state api.ContainerState) stri
 	switch {
 	case state.Error != "":
 		return state.Error
-	case state.OOMKilled:
+	case state.OOMKilled && state.ExitCode == killed:
 		why = "out of memory"
+	case state.OOMKilled:
+		why += ", after one of its processes ran out of memory"
 	}
 	var out bytes.Buffer
 	if err := r.agent.Runtime.Logs(ctx, r.id, api.LogOptions{Tail: 5}, &out, &out); err != nil || out.Len() == 0 {

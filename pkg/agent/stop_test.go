@@ -97,6 +97,9 @@ func TestEndings(t *testing.T) {
 		{"a child process was out of memory", nil, func(s *api.ContainerState) {
 			s.Phase, s.OOMKilled = api.ContainerExited, true
 		}, api.TaskComplete, ""},
+		{"exits with an error after that", nil, func(s *api.ContainerState) {
+			s.Phase, s.ExitCode, s.OOMKilled = api.ContainerExited, 2, true
+		}, api.TaskFailed, "exited with code 2, after one of its processes ran out of memory: cannot reach the database"},
 		{"unhealthy", nil, func(s *api.ContainerState) {
 			s.Health, s.HealthOutput = api.HealthUnhealthy, "connection refused\n"
 		}, api.TaskFailed, "unhealthy: connection refused"},
@@ -126,6 +129,15 @@ func TestEndings(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTaskSurvivesLackOfMemory(t *testing.T) {
+	m, c := newMachine(), newCluster()
+	run(t, m, c)
+	c.put(assigned("a", "n1"))
+	reaches(t, c, "a", api.TaskRunning)
+	m.set("a", func(s *api.ContainerState) { s.OOMKilled = true })
+	await(t, "the leader knows", func() bool { return reaches(t, c, "a", api.TaskRunning).OutOfMemory })
 }
 
 // The engine may report that a task ran out of memory just after it reports the task's end.

@@ -246,6 +246,7 @@ func (r *taskRunner) report(s api.TaskStatus) {
 		s.AnonymousVolumes = *r.volumes
 	}
 	s.ExposedPort, s.Restarts = r.exposed, r.status.Restarts
+	s.OutOfMemory = s.OutOfMemory || r.status.OutOfMemory
 	next := r.status.Advance(s)
 	next.At = r.status.At
 	if next == r.status {

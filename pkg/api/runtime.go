@@ -67,7 +67,7 @@ type ContainerState struct {
 
 	// Valid once Phase is exited.
 	ExitCode   int
-	OOMKilled  bool
+	OOMKilled  bool   // the kernel has killed a process, which need not be the main one
 	Error      string // of the runtime, for the user; not the output
 	StartedAt  time.Time
 	FinishedAt time.Time

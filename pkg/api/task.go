@@ -231,6 +231,16 @@ type TaskStatus struct {
 	// Ran is how long the process of a complete task has run. It is 0 if the task's healthcheck has never passed.
 	// Older nodes and leaders leave it 0 too.
 	Ran time.Duration `json:"ran,omitempty"`
+	// OutOfMemory is set once the kernel has killed one of the task's processes. Older nodes and leaders never set it.
+	OutOfMemory bool `json:"outOfMemory,omitempty"`
+}
+
+// Warning returns the bad news of a status that its State and Message do not tell; "" if there is none since earlier.
+func (s TaskStatus) Warning(earlier TaskStatus) string {
+	if s.OutOfMemory && !earlier.OutOfMemory && s.State != TaskFailed {
+		return "out of memory: the kernel has killed one of its processes"
+	}
+	return ""
 }
 
 // Advance returns the status after a report of next. The state never moves back, and an ended

@@ -74,7 +74,7 @@ func (e *Engine) states(ctx context.Context, labels ...string) (map[api.TaskID]a
 				s.AnonymousVolumes = anonymousTargets(res.Container.Mounts)
 				addExposed(&s, exposed(res.Container.Config))
 				_, oom := e.outOfMemory.Load(c.ID)
-				s.OOMKilled = s.OOMKilled || oom && s.Phase == api.ContainerExited
+				s.OOMKilled = s.OOMKilled || oom
 			}
 			states[id] = s
 			return nil

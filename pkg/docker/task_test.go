@@ -142,8 +142,8 @@ func TestOutOfMemory(t *testing.T) {
 	task.Spec.Limits.MemoryBytes = 16 << 20
 	startTask(t, e, task)
 	// The engine may report this after the exit.
-	s := waitState(t, e, task.ID, "out of memory", func(s api.ContainerState) bool { return s.OOMKilled })
-	if s.Phase != api.ContainerExited || s.ExitCode != 137 {
+	s := waitState(t, e, task.ID, "out of memory", func(s api.ContainerState) bool { return s.OOMKilled && exited(s) })
+	if s.ExitCode != 137 {
 		t.Errorf("state: %+v", s)
 	}
 }

@@ -153,10 +153,10 @@ func lastFailures(events []api.ClusterEvent) map[string]string {
 // Failed reports whether an event is bad news.
 func Failed(e api.ClusterEvent) bool {
 	switch e.What {
-	case string(api.TaskFailed), string(api.TaskRejected), string(api.TaskOrphaned), string(api.NodeDown):
+	case string(api.TaskFailed), string(api.TaskRejected), string(api.TaskOrphaned), string(api.NodeDown), "warning":
 		return true
 	}
-	return e.Kind == api.KindService && (strings.HasPrefix(e.What, "roll") || strings.HasSuffix(e.What, "paused") || e.What == "warning")
+	return e.Kind == api.KindService && (strings.HasPrefix(e.What, "roll") || strings.HasSuffix(e.What, "paused"))
 }
 
 // Changes returns the latest events, at most limit and newest first. It omits tasks that started or

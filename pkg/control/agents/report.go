@@ -156,6 +156,9 @@ func PlanReport(snap *api.Snapshot, req *api.Report, now time.Time) []api.Change
 			if restarted := status.Restarts.Since(task.Status.Restarts); restarted != "" {
 				next.Note(now, restarted)
 			}
+			if warning := status.Warning(task.Status); warning != "" {
+				next.Note(now, warning)
+			}
 			if status.State != task.Status.State {
 				next.Note(now, happened(status))
 			}

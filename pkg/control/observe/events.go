@@ -194,8 +194,11 @@ func newRun(before, job *api.Service) *api.JobRun {
 	})
 }
 
-// taskEvents reports that a task runs, and how it ended.
+// taskEvents reports that a task runs, its warnings, and how it ended.
 func taskEvents(before, t *api.Task, emit func(what, why string)) {
+	if before != nil && t.Status.Warning(before.Status) != "" {
+		emit("warning", t.Status.Warning(before.Status))
+	}
 	state := t.Status.State
 	if before != nil && before.Status.State == state || state != api.TaskRunning && !state.Terminal() {
 		return

@@ -33,6 +33,8 @@ func TestEventsOf(t *testing.T) {
 		})
 	}
 	sameNode, sameService := node(func(*api.Node) {}), service(func(*api.Service) {})
+	starved := task(1, api.TaskRunning, api.DesiredRun, "")
+	starved.Task.Status.OutOfMemory = true
 	gone := func(c *api.Change) *api.Change { next := *c; next.Delete = true; return &next }
 	for i, tt := range []struct {
 		before, after *api.Change
@@ -53,6 +55,8 @@ func TestEventsOf(t *testing.T) {
 			[]string{"service blog_web rolling back: too much failed"}},
 		{sameService, gone(sameService), []string{"service blog_web removed: "}},
 		{nil, task(1, api.TaskPending, api.DesiredRun, ""), nil},
+		{task(1, api.TaskRunning, api.DesiredRun, ""), starved, []string{"task blog_web.1@n1 warning: out of memory: the kernel has killed one of its processes"}},
+		{starved, starved, nil},
 		{task(1, api.TaskStarting, api.DesiredRun, ""), task(1, api.TaskRunning, api.DesiredRun, ""), []string{"task blog_web.1@n1 running: "}},
 		{task(1, api.TaskRunning, api.DesiredRun, ""), task(1, api.TaskFailed, api.DesiredRun, "exited with code 3\nlast words"), []string{"task blog_web.1@n1 failed: exited with code 3"}},
 		{task(0, api.TaskRunning, api.DesiredStop, ""), task(0, api.TaskShutdown, api.DesiredStop, ""), []string{"task blog_web.n1@n1 shutdown: the reason"}},
