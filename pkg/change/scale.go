@@ -34,6 +34,7 @@ func (e Scale) apply(p *Plan) error {
 			return err
 		}
 		p.putByHand(svc, spec) // replaces the change by which a sidecar has followed its owner
+		p.warnEnded(svc, min(svc.Spec.Replicas, spec.Replicas))
 	}
 	for _, svc := range sidecars { // also one that keeps its number while its owner gets fewer
 		if err := checkSidecar(p.after, p.after.Services[svc.ID]); err != nil {
@@ -41,6 +42,24 @@ func (e Scale) apply(p *Plan) error {
 		}
 	}
 	return nil
+}
+
+// warnEnded names the first of a service's lowest slots that has ended for good. It counts as a replica, but runs nothing.
+func (p *Plan) warnEnded(svc *api.Service, slots int) {
+	bySlot := make(map[int][]*api.Task)
+	for _, t := range find.Tasks(p.after, svc.ID) {
+		bySlot[t.Slot] = append(bySlot[t.Slot], t)
+	}
+	var ended []int
+	for slot := 1; slot <= slots && !svc.Spec.Mode.Job(); slot++ {
+		if completed, gaveUp := orchestrator.Ended(p.after, svc, bySlot[slot]); completed > 0 || gaveUp {
+			ended = append(ended, slot)
+		}
+	}
+	outage := len(ended) == slots && slots < svc.Spec.Replicas // has a warning of its own
+	if len(ended) > 0 && !outage {
+		p.Warn("%[1]s.%[2]d has ended, and counts as a replica: `orch restart %[1]s.%[2]d` runs it again", svc.Spec.Name, ended[0])
+	}
 }
 
 // checkReplicas refuses a number of replicas that a service cannot have.

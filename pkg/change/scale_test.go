@@ -2,6 +2,7 @@ package change_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -75,6 +76,24 @@ func TestOtherSlotsStayComplete(t *testing.T) {
 	c.do(change.Scale{ScaleRequest: &api.ScaleRequest{Replicas: map[string]int{"shop_once": 2}}})
 	if started := api.Sorted(c.running); len(started) != 1 || started[0].Name() != "shop_once.2" {
 		t.Errorf("want only shop_once.2 to run, got %+v", started)
+	}
+}
+
+// Scaling neither starts nor removes an ended slot that stays. So it names the command that starts it.
+func TestScaleNamesEndedSlot(t *testing.T) {
+	c := newCluster(t, 1, 1)
+	c.do(c.file(`services: {once: {image: app, restart: "no"}}`))
+	c.endAll(api.TaskComplete)
+	scale := change.Scale{ScaleRequest: &api.ScaleRequest{Replicas: map[string]int{"shop_once": 1}}}
+	for _, want := range []string{"shop_once.1 has ended, and counts as a replica: `orch restart shop_once.1` runs it again", ""} {
+		plan, err := c.plan(scale)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(plan.Consequences().Warnings, ""); got != want {
+			t.Errorf("the warning is %q, want %q", got, want)
+		}
+		c.do(change.Restart{RestartRequest: &api.RestartRequest{Names: []string{"shop_once.1"}}})
 	}
 }
 
