@@ -57,7 +57,7 @@ func TestUpdateWithRegistryAuth(t *testing.T) {
 	}
 }
 
-// Removing a service waits for its own tasks, not for those of a new service with the same name.
+// Removing a service waits for its own tasks, not for those of a new service with the same name, or on a dead node.
 func TestServiceRemoveWaits(t *testing.T) {
 	task := func(id api.ServiceID, removed bool) api.TaskEntry {
 		return api.TaskEntry{Task: api.Task{ServiceID: id, ServiceName: "blog_web", Stack: "blog", Status: api.TaskStatus{Removed: removed}}}
@@ -72,7 +72,9 @@ func TestServiceRemoveWaits(t *testing.T) {
 			t.Errorf("asked for %+v", req)
 		}
 		asked++
-		return &api.TaskList{Tasks: []api.TaskEntry{task("new", false), task("old", asked == 3)}}, nil
+		lost := task("old", asked > 3) // it had ended before its node died
+		lost.Status.State, lost.NodeDown = api.TaskShutdown, true
+		return &api.TaskList{Tasks: []api.TaskEntry{task("new", false), task("old", asked >= 3), lost}}, nil
 	})
 	var out strings.Builder
 	cmd := newRootCommand()

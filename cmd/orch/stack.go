@@ -74,7 +74,7 @@ func awaitRemoval(cmd *cobra.Command, c *cli.Daemon, name, stack string, matches
 
 // isOnNode reports whether a reachable node still has a container or volume of the task.
 func isOnNode(t api.TaskEntry) bool {
-	return (!t.Status.Removed || t.Status.Kept) && t.Status.State != api.TaskOrphaned
+	return (!t.Status.Removed || t.Status.Kept) && t.Status.State != api.TaskOrphaned && !t.NodeDown
 }
 
 // stackArg accepts one stack or none.

@@ -327,6 +327,7 @@ type TaskList struct {
 type TaskEntry struct {
 	Task
 	NodeName string `json:"nodeName,omitempty"`
+	NodeDown bool   `json:"nodeDown,omitempty"`
 	Kept     bool   `json:"kept,omitempty"` // the task is not replaced, because no node suits its successor
 }
 

@@ -114,7 +114,7 @@ func (s *Server) Tasks(_ context.Context, req *api.TasksRequest) (*api.TaskList,
 		if (only == "" || t.ServiceID == only) && (on == "" || t.NodeID == on) && (req.Stack == "" || t.Stack == req.Stack) {
 			entry := api.TaskEntry{Task: shownTask(t), Kept: orchestrator.Kept(t)}
 			if n := snap.Nodes[t.NodeID]; n != nil {
-				entry.NodeName = n.Hostname
+				entry.NodeName, entry.NodeDown = n.Hostname, n.State == api.NodeDown
 			}
 			list.Tasks = append(list.Tasks, entry)
 		}
