@@ -102,7 +102,7 @@ test-kernel: go ## some of that on the oldest kernel alone
 test-engines: deps build ## pkg/docker, image copies and the demo on Docker Engines 20.10 to 29, with both image stores; orch migrate and the Swarm judge on 29 (root)
 	ORCH_EVERY_ENGINE=1 $(GO) test ./tests/engines -run '^(TestEveryEngine|TestNewestSwarm)$$' -count=1 -timeout 5h -v
 
-test-restics: deps ## backups with the restic of Debian 12, 13 and testing, and with the programs in ORCH_RESTICS=PATH:PATH (root)
+test-restics: deps ## backups with the restic of Debian 12, 13 and testing, of Ubuntu 24.04, and with the programs in ORCH_RESTICS=PATH:PATH (root)
 	ORCH_EVERY_RESTIC=1 $(GO) test ./tests/stores -run '^TestEveryRestic$$' -count=1 -timeout 30m -v
 
 HOSTS ?= bookworm-ufw,trixie-ufw,trixie-firewalld

@@ -19,7 +19,7 @@ esac
 exec %s "$@"
 `
 
-// No source of packages has 0.16. With that version in ORCH_RESTICS, TestBackends shows the same.
+// In make test-restics, TestBackends shows the same with the real 0.16.
 func TestMissingSnapshot(t *testing.T) {
 	t.Parallel()
 	program, gone := filepath.Join(t.TempDir(), "restic"), strings.Repeat("a", 64)

@@ -11,7 +11,11 @@ import (
 	"github.com/orch-dev/orch/tests/debian"
 )
 
-// TestEveryRestic is make test-restics. It adds the restic of Debian 12, 13 and testing to the programs in ORCH_RESTICS.
+// ubuntus is the version of Ubuntu 24.04. It is built from its source, because no release of Debian has it.
+const ubuntus = "github.com/restic/restic/cmd/restic@v0.16.4"
+
+// TestEveryRestic is make test-restics. It adds the restic of Debian 12, 13 and testing, and Ubuntu's, to the programs
+// in ORCH_RESTICS.
 func TestEveryRestic(t *testing.T) {
 	if os.Getenv("ORCH_EVERY_RESTIC") == "" {
 		t.Skip("make test-restics runs this test")
@@ -24,6 +28,12 @@ func TestEveryRestic(t *testing.T) {
 		}
 		programs = append(programs, a.Root()+"/usr/bin/restic")
 	}
+	built := t.TempDir()
+	t.Setenv("GOBIN", built)
+	if out, err := exec.CommandContext(t.Context(), "go", "install", ubuntus).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", ubuntus, err, out)
+	}
+	programs = append(programs, built+"/restic")
 	t.Setenv("ORCH_RESTICS", strings.Join(programs, ":"))
 	for _, args := range [][]string{{"../../pkg/restic"}, {"../../pkg/feature/backups/work", "-run", "^TestBackupKeepsFiles$"}} {
 		if out, err := exec.CommandContext(t.Context(), "go", append([]string{"test", "-count=1"}, args...)...).CombinedOutput(); err != nil {
