@@ -31,7 +31,7 @@ var chapters = []chapter{
 	{"memory", "`orch top` shows a memory limit and an OOM kill"},
 	{"images", "old images go"},
 	{"data-disk", "images go when containerd's disk fills, which is not the engine's"},
-	{"engine", "the cluster recovers from a restart of each engine"},
+	{"engine", "the cluster recovers from a restart of all engines"},
 	{"networkd", "the cluster recovers from a restart of systemd-networkd"},
 	{"reboot", "the cluster recovers from a reboot of each machine"},
 	{"power-cut", "after a power cut, the notification's command restores the blog"},

@@ -8,3 +8,4 @@ for n in "${nodes[@]}"; do
 done
 orch cluster create --yes --package "$PACKAGES" root@n1 root@n2 root@n3
 says '^3$' grep -cE ' manager( \(leader\))? +ready ' <(orch node ls)
+orch cluster update --election-timeout 2s --lease 45s # the machines are emulated

@@ -1,7 +1,10 @@
-# Restarts each Docker Engine, as an upgrade of its package does. That stops its containers.
+# Restarts all Docker Engines at once, as unattended upgrades do. That stops their containers.
 . tests/hosts/story/lib.sh
 
+restarts=()
 for n in "${nodes[@]}"; do
-	on "$n" -n systemctl restart containerd docker
-	well
+	on "$n" -n systemctl restart containerd docker &
+	restarts+=($!)
 done
+for restart in "${restarts[@]}"; do wait "$restart"; done
+well

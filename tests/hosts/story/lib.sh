@@ -27,7 +27,7 @@ await() {
 	echo "await $*" >&2
 	until said=$("$@" 2>&1); do
 		[ $SECONDS -lt $end ] || fail "$*: $said"
-		sleep 3
+		sleep 10 # each attempt costs the emulated machines time
 	done
 }
 
@@ -87,17 +87,17 @@ nothing_broken() {
 
 # well waits until the cluster serves through each node and the floating address, and has lost nothing.
 well() {
-	local n
-	await nothing_broken
+	local n in_hello='nsenter --all --target $(pgrep --oldest --exact whoami) /whoami' # much faster than docker exec
 	for n in "${nodes[@]}"; do
-		via=10.77.0.${n#n} await has_posts
+		via=10.77.0.${n#n} await says "$(<"$WORK/upload")" browse "$(<"$WORK/upload.path")"
 		await says Hostname curl -fsS --max-time 20 "10.77.0.${n#n}:8080"
-		await says Hostname on "$n" -n "$(in_task hello_web /whoami http://web/)"
+		await says Hostname on "$n" -n "$in_hello http://web/"
 		# A task reaches the outside from its node's own address, also on the holder of the floating address.
-		await says "^10.77.0.${n#n}:" on "$n" -n "$(in_task hello_web /whoami "http://$web/from")"
+		await says "^10.77.0.${n#n}:" on "$n" -n "$in_hello http://$web/from"
 	done
+	await has_posts
 	await post
-	await says "$(<"$WORK/upload")" browse "$(<"$WORK/upload.path")"
+	await nothing_broken
 }
 
 # visit requests the published port at the floating address until no_failures is called.

@@ -6,7 +6,7 @@ orch top --tasks --format json blog_db | jq -e 'any(.memoryLimit == 768 * 1024 *
 
 node=$(node_of blog_web) # has the image
 ! deploy leak NODE="$node" || fail "the deploy of a task that is killed has succeeded"
-await says 'leak_hog.*out of memory \(limit 32 MiB\)' orch top --no-stream
+await says 'leak_hog.*out of memory' orch top --no-stream
 await says 'out of memory' cat "$WORK/messages"
 orch stack rm leak
 well

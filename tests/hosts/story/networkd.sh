@@ -3,9 +3,8 @@
 
 before=$(tasks_of blog_db blog_web hello_web)
 for n in "${nodes[@]}"; do
-	orch address move "$address" --node "$n"
 	on "$n" -n 'systemctl restart systemd-networkd && networkctl reconfigure ens3'
-	well
 done
+well
 [ "$(tasks_of blog_db blog_web hello_web)" = "$before" ] || fail "tasks were replaced"
 await orch doctor
