@@ -143,7 +143,7 @@ func (r *taskRunner) restart(ctx context.Context, t *api.Task, state api.Contain
 		r.again = min(left, heartbeat) // a leader may return meanwhile
 		return true, nil
 	}
-	cause := cmp.Or(r.restarts.unhealthy, r.explain(ctx, state))
+	cause := cmp.Or(r.restarts.unhealthy, r.explain(ctx, t, state))
 	if err := r.agent.Runtime.RestartTask(ctx, t); temporary(err) || err != nil && ctx.Err() != nil {
 		return true, err
 	} else if err != nil {

@@ -189,7 +189,7 @@ func (r *taskRunner) exited(ctx context.Context, t *api.Task, state api.Containe
 		status.State, status.Message = api.TaskFailed, r.restarts.unhealthy
 	// OOMKilled may refer to a child process. The task itself can then continue and succeed.
 	case state.ExitCode != 0 || state.Error != "":
-		status.State, status.Message = api.TaskFailed, r.explain(ctx, state)
+		status.State, status.Message = api.TaskFailed, r.explain(ctx, t, state)
 	default:
 		status.Ran = r.ran(state)
 	}
@@ -203,7 +203,7 @@ func (r *taskRunner) causeMayCome(t *api.Task, state api.ContainerState) bool {
 }
 
 // explain says why a task failed, with the end of its output.
-func (r *taskRunner) explain(ctx context.Context, state api.ContainerState) string {
+func (r *taskRunner) explain(ctx context.Context, t *api.Task, state api.ContainerState) string {
 	why := fmt.Sprintf("exited with code %d", state.ExitCode)
 	switch {
 	case state.Error != "":
@@ -212,6 +212,8 @@ func (r *taskRunner) explain(ctx context.Context, state api.ContainerState) stri
 		why = "out of memory"
 	case state.OOMKilled:
 		why += ", after one of its processes ran out of memory"
+	case state.ExitCode == killed && t.Spec.Limits.MemoryBytes > 0: // a busy engine reports the cause late, or never
+		why += ", perhaps at its memory limit"
 	}
 	var out bytes.Buffer
 	if err := r.agent.Runtime.Logs(ctx, r.id, api.LogOptions{Tail: 5}, &out, &out); err != nil || out.Len() == 0 {

@@ -142,7 +142,7 @@ func TestTaskSurvivesLackOfMemory(t *testing.T) {
 
 // The engine may report that a task ran out of memory just after it reports the task's end.
 func TestOutOfMemoryIsReportedLate(t *testing.T) {
-	for late, message := range map[bool]string{true: "out of memory", false: "exited with code 137"} {
+	for late, message := range map[bool]string{true: "out of memory", false: "exited with code 137, perhaps at its memory limit"} {
 		synctest.Test(t, func(t *testing.T) {
 			m, c := newMachine(), newCluster()
 			run(t, m, c)
