@@ -76,7 +76,10 @@ func (s *site) fillRegistry(ctx context.Context) error {
 	all := map[string]image{
 		"wordpress:7": images.WordPress,
 		"mariadb:11":  images.MariaDB,
-		"traefik:3":   images.Image{Programs: []string{traefikProgram}, Settings: []string{`ENTRYPOINT ["` + traefikProgram + `"]`}},
+		"traefik:3": images.Image{
+			Programs: []string{traefikProgram, "/bin/true"}, // Traefik needs the dynamic loader, which ldd does not tell
+			Settings: []string{`ENTRYPOINT ["` + traefikProgram + `"]`},
+		},
 	}
 	for version := 1; version <= 6; version++ {
 		all[fmt.Sprint("whoami:", version)] = images.Image{
