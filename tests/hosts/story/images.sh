@@ -9,7 +9,7 @@ for version in 3 4 5 6; do
 done
 has_image $node 3 || fail "$node has not got the image"
 before=$(contents $node)
-await says whoami:3 orch image prune --plan
+await says whoami orch image prune --plan
 orch image prune
 lacks_image $node 3 || fail "the oldest image has stayed"
 has_image $node 4 || fail "an image of the last three releases has gone"

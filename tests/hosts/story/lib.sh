@@ -50,8 +50,10 @@ deploy() { # STACK [NAME=VALUE...]
 node_of() { orch service ps "$1" --filter state=running --format '{{.Node}}' | head -n 1; }
 tasks_of() { orch service ps "$@" --filter state=running --quiet | sort; }
 
-has_image() { on "$1" -n docker image inspect "$registry/whoami:$2" >/dev/null 2>&1; } # NODE VERSION
-lacks_image() { on "$1" -n "docker version && ! docker image inspect $registry/whoami:$2" >/dev/null 2>&1; }
+# Nodes pull by digest, so their images have no tag. The environment tells the version.
+images_on() { on "$1" -n "docker image inspect -f '{{.Config.Env}}' \$(docker images -aq)"; }
+has_image() { says "version-$2" images_on "$1"; } # NODE VERSION
+lacks_image() { local all && all=$(images_on "$1") && [[ $all != *version-$2* ]]; }
 
 # in_task prints the command that runs another in a node's task of a service.
 in_task() { echo "docker exec \$(docker ps -q --filter label=orch.role=task --filter label=orch.service=$1 | head -n 1) ${*:2}"; }
