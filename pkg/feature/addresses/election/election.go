@@ -94,10 +94,10 @@ type Address struct {
 	Unfit  string // why this node cannot hold the address; a holder hands it over
 	// Unplugged: the node has no working interface for the address, so a holder lets go at once. Unfit is set too.
 	Unplugged bool
-	// Better lists the nodes that answer more ports than this one. If one of them can hold the address, this node
-	// reports itself as unfit. A holder keeps the address until that node has taken it.
+	// A port with mode: host is open only on nodes that run its service. Better has the nodes with more such ports
+	// open than this node. This node gives the address to one of them, and keeps it until that node has taken it.
 	Better []api.NodeID
-	Lacks  string // the reason that it then reports
+	Lacks  string // names a port that is not open here, for users
 }
 
 // Input is what a node knows at one moment.
