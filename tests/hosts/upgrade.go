@@ -86,7 +86,7 @@ func (t *trial) buildRelease(ctx context.Context) (string, error) {
 	say("build release %s, once", t.release)
 	return dir, t.script(ctx, `git clone -q --shared --no-checkout . "$WORK/source"
 		git -C "$WORK/source" checkout -q "$COMMIT"
-		MAKEFLAGS= make -C "$WORK/source" dist ARCHS=amd64
+		MAKEFLAGS= make -C "$WORK/source" dist ARCHS=amd64 SYSTEMS=linux
 		mv "$WORK/source/dist" "$DIR"`, "COMMIT="+t.release, "DIR="+dir)
 }
 

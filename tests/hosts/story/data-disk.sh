@@ -2,6 +2,7 @@
 . tests/hosts/story/lib.sh
 
 on n2 -n 'set -e
+	apt-get update -q
 	apt-get install -qy e2fsprogs
 	systemctl stop docker.socket docker
 	truncate -s 2G /data.disk

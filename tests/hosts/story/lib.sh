@@ -21,12 +21,14 @@ orch() {
 	on me -n "orch $(printf '%q ' "$@")"
 }
 
-# await repeats a command until it succeeds, for ten minutes at most. It shows the output of the last attempt if none did.
+# await repeats a command until it succeeds, for ten minutes at most. It shows each new reason of a failure.
 await() {
-	local end=$((SECONDS + 600)) said
+	local end=$((SECONDS + 600)) said shown=
 	echo "await $*" >&2
 	until said=$("$@" 2>&1); do
-		[ $SECONDS -lt $end ] || fail "$*: $said"
+		[ "$said" = "$shown" ] || echo "not yet: ${said:0:2000}" >&2
+		shown=$said
+		[ $SECONDS -lt $end ] || fail "$*"
 		sleep 10 # each attempt costs the emulated machines time
 	done
 }
