@@ -30,7 +30,7 @@ func diff(snap *api.Snapshot, req *api.ReleaseDiffRequest) (*api.ReleaseDiff, er
 	for _, v := range slices.Concat(old.Files, next.Files) {
 		files[v.ID] = dataOf(snap, v.ID)
 	}
-	next.unify(&old, files)
+	next.unify(&old, snap)
 	res.Services = change.Compare(old.Services, next.Services, files)
 	res.Objects = slices.Concat(diffNetworks(old.Networks, next.Networks), diffFiles(old.Files, next.Files))
 	return res, nil
@@ -47,17 +47,18 @@ func (h history) read(number int, c *content) error {
 
 // unify gives versions of files the IDs that they have in another release, if the data are equal. A rollback
 // stores old data under a new ID.
-func (c *content) unify(other *content, files map[api.FileID]*api.File) {
+func (c *content) unify(other *content, snap *api.Snapshot) {
 	ids := make(map[api.FileID]api.FileID)
 	for i := range c.Files {
 		v := &c.Files[i]
 		for _, o := range other.Files {
-			if a, b := files[v.ID], files[o.ID]; v.sameName(o) && a != nil && b != nil && bytes.Equal(a.Data, b.Data) {
+			if a, b := dataOf(snap, v.ID), dataOf(snap, o.ID); v.sameName(o) && a != nil && b != nil && bytes.Equal(a.Data, b.Data) {
 				ids[v.ID] = o.ID
 			}
 		}
 		v.ID = cmp.Or(ids[v.ID], v.ID)
 	}
+	slices.SortFunc(c.Files, func(a, b version) int { return cmp.Compare(a.ID, b.ID) }) // as in a stored release
 	for _, spec := range c.Services {
 		for i, ref := range spec.Task.Files {
 			spec.Task.Files[i].ID = cmp.Or(ids[ref.ID], ref.ID)

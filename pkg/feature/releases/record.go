@@ -67,7 +67,7 @@ func released(p *change.Plan) map[string]*api.Release {
 		}
 	}
 	for _, edit := range p.Edits() {
-		if deploy, ok := edit.(change.Deploy); ok && deploys(p) {
+		if deploy, ok := edit.(change.Deploy); ok && (deploys(p) || goesBack(p, deploy)) {
 			r := add(deploy.Stack)
 			r.Message, r.RollbackTo = shortened(deploy.Message), deploy.RollbackTo
 		}
@@ -87,6 +87,17 @@ func deploys(p *change.Plan) bool {
 	}
 	return slices.ContainsFunc(p.Outcomes, seen) ||
 		slices.ContainsFunc(p.Changes, func(c api.Change) bool { return c.File != nil || c.Network != nil })
+}
+
+// goesBack reports whether a deploy is a rollback to another release than the present one. It is a release even if it
+// changes nothing, so that the next rollback goes further back.
+func goesBack(p *change.Plan, d change.Deploy) bool {
+	h := historyIn(p.Before(), d.Stack)
+	if d.RollbackTo == 0 || len(h) == 0 {
+		return false
+	}
+	last, _ := h.last().read(nil)
+	return d.RollbackTo != last.Number && d.RollbackTo != last.RollbackTo
 }
 
 // differs reports whether a service is new, or has changed in more than its scale.

@@ -30,7 +30,7 @@ func planRollback(snap *api.Snapshot, req *api.RollBackStackRequest) (*rollback,
 	if err != nil {
 		return nil, err
 	}
-	at, err := h.target(req)
+	at, err := h.target(snap, req)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func planRollback(snap *api.Snapshot, req *api.RollBackStackRequest) (*rollback,
 // target returns the place of the release that a request means. By default that is the last successful release
 // before the present one that differs from it. A rollback stands for the release that it has restored, so a second
 // one goes further back.
-func (h history) target(req *api.RollBackStackRequest) (int, error) {
+func (h history) target(snap *api.Snapshot, req *api.RollBackStackRequest) (int, error) {
 	if req.To != 0 {
 		return h.index(req.To)
 	}
@@ -67,7 +67,7 @@ func (h history) target(req *api.RollBackStackRequest) (int, error) {
 		switch {
 		case r.Number == present && r.RollbackTo != 0 && r.Outcome != api.ReleaseFailed:
 			present = r.RollbackTo
-		case r.Number < present && r.Outcome == api.ReleaseSucceeded && !h[at].sameAs(h.last()):
+		case r.Number < present && r.Outcome == api.ReleaseSucceeded && !h[at].sameAs(snap, h.last()):
 			return at, nil
 		}
 	}

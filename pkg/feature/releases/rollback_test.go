@@ -98,6 +98,37 @@ func TestRollbackSkipsThePresentState(t *testing.T) {
 	equal(t, "image", "web:1", c.snap().ServiceByName("shop_web").Spec.Task.Image)
 }
 
+// The same with a job. It has no previous spec, so its old config comes back under a new ID.
+func TestRollbackSkipsEqualConfigs(t *testing.T) {
+	c := newCluster(t)
+	for _, conf := range []string{"one", "two", "bad", "two"} {
+		job := service("migrate", "job:1")
+		if job.Restart.Condition = api.RestartNone; conf == "bad" {
+			job.Task.Image = "bad"
+		}
+		c.do(withFile(deploy(job), api.ClassConfig, "conf", conf))
+	}
+	c.rollBack(0)
+	equal(t, "files", []string{"one"}, c.contents("shop_migrate"))
+}
+
+// A rollback keeps a scale that was set by hand. If nothing else differs, the next rollback still goes further back.
+func TestRollbackThatChangesNothing(t *testing.T) {
+	c := newCluster(t)
+	for _, image := range []string{"web:1", "web:2", "bad", "web:2"} {
+		d := deploy(service("web", image))
+		d.KeepReplicas = []string{"shop_web"}
+		if c.do(d); image == "bad" {
+			c.do(change.Scale{ScaleRequest: &api.ScaleRequest{Replicas: map[string]int{"shop_web": 3}}})
+		}
+	}
+	c.rollBack(0)
+	c.rollBack(2) // the stack is there already
+	c.rollBack(0)
+	c.rollBack(6)
+	equal(t, "rollbacks", []string{"5 to 2: succeeded", "6 web:1 to 1: succeeded"}, c.history()[4:])
+}
+
 func TestRemovedSecret(t *testing.T) {
 	c := newCluster(t)
 	c.do(withFile(deploy(service("web", "web:1")), api.ClassSecret, "key", "hunter22"))

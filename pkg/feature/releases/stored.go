@@ -97,10 +97,11 @@ func (s stored) read(c *content) (r api.Release, _ error) {
 }
 
 // sameAs reports whether two releases have the same content.
-func (s stored) sameAs(other stored) bool {
+func (s stored) sameAs(snap *api.Snapshot, other stored) bool {
 	var a, b content
 	_, errA := s.read(&a)
 	_, errB := other.read(&b)
+	a.unify(&b, snap)
 	return errA == nil && errB == nil && reflect.DeepEqual(a, b)
 }
 
