@@ -60,6 +60,7 @@ type peer struct {
 	image    atomic.Pointer[api.ImageStatus] // on its node; nil: none
 	untagged atomic.Pointer[api.ImageStatus] // as image, but known only by its ID
 	registry atomic.Bool                     // its node can reach the image registry
+	revoked  atomic.Bool                     // the registry refuses all credentials
 	shown    atomic.Int64                    // how often it received registry credentials
 }
 
@@ -231,6 +232,9 @@ func (g *group) run(t *testing.T, id api.NodeID, dir, addr string, role api.Role
 		}
 		if req.Ask == api.AskNever && p.image.Load() != nil {
 			return p.image.Load(), nil
+		}
+		if req.Auth != nil && p.revoked.Load() {
+			return &api.ImageStatus{LoginRefused: true, Reason: "refused"}, nil
 		}
 		return &api.ImageStatus{Pullable: req.Ask == api.AskAlways && p.registry.Load(), Digest: "sha256:1"}, nil
 	})

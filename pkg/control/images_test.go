@@ -110,6 +110,25 @@ func TestCredentialsOfOneRegistry(t *testing.T) {
 	}
 }
 
+// A stored login that has expired does not refuse an update. A login in the request does.
+func TestUpdateWithExpiredLogin(t *testing.T) {
+	g := newGroup(t, 1)
+	manager, ctx, web := g.leader(t), onSocket(deadline(t)), spec("blog_web")
+	manager.registry.Store(true)
+	web.Task.RegistryAuth = &api.RegistryAuth{Token: "t"}
+	if _, err := manager.Services.Deploy(ctx, &api.DeployRequest{Stack: "blog", Services: []api.ServiceSpec{web}}); err != nil {
+		t.Fatal(err)
+	}
+	manager.revoked.Store(true)
+	for _, auth := range []*api.RegistryAuth{nil, web.Task.RegistryAuth} {
+		manager.shown.Store(0)
+		_, err := manager.Services.Update(ctx, &api.UpdateRequest{Service: web.Name, Image: web.Task.Image, Resolve: api.ResolveAlways, Auth: auth})
+		if (err != nil) != (auth != nil) || manager.shown.Load() == 0 {
+			t.Errorf("login %v, shown %d times: %v", auth, manager.shown.Load(), err)
+		}
+	}
+}
+
 // A compromised worker cannot choose the image that other nodes run.
 func TestWorkerCannotChooseImage(t *testing.T) {
 	g := newGroup(t, 1)

@@ -28,9 +28,11 @@ func (s *Server) pinUpdate(ctx context.Context, req *api.UpdateRequest) (api.Ima
 		if svc.Editable() != nil {
 			return req.Pin, nil // the edit is refused
 		}
-		spec.Placement, spec.Task.RegistryAuth = svc.Spec.Placement, change.Credentials(req.Auth, req.Image, svc)
+		spec.Placement = svc.Spec.Placement
 		if req.Resolve == api.ResolveAlways { // with ResolveChanged, a named service would keep its pin
-			spec.Name = svc.Spec.Name
+			spec.Name = svc.Spec.Name // the lookup finds its stored login
+		} else {
+			spec.Task.RegistryAuth = change.Credentials(req.Auth, req.Image, svc)
 		}
 	}
 	lookup := &api.DeployRequest{Services: []api.ServiceSpec{spec}, Resolve: req.Resolve}

@@ -55,6 +55,9 @@ func askNodes(ctx context.Context, m *feature.Manager, req *api.DockerChange) (a
 	spec.Name = cmp.Or(spec.Name, "without a name") // for messages
 	if old := d.old; old != nil {
 		spec.Task = change.KeepTasks(old.Spec.Task, spec.Task)
+		if !req.AuthOfPrevious { // the lookup finds the stored login, and tolerates that it has expired
+			spec.Task.RegistryAuth = req.Auth
+		}
 		same := old.Spec.SameTasks(&spec)
 		if same && !change.Ports(&old.Spec, &spec) && !change.Routes(&old.Spec, &spec) {
 			return answer, nil
