@@ -9,13 +9,17 @@ import (
 // followFiles gives a service that rolls back to a removed secret or config the one that has its name today.
 func (p *Plan) followFiles() {
 	for _, o := range p.Outcomes {
-		if o.Action != api.ActionRollingBack {
+		old, svc := p.in.Snapshot.Services[o.Service.ID], p.after.Services[o.Service.ID]
+		if old == nil || svc == nil {
 			continue
 		}
-		next := *p.after.Services[o.Service.ID]
+		next := *svc
 		next.Spec.Task.Files = slices.Clone(next.Spec.Task.Files)
 		for i, ref := range next.Spec.Task.Files {
-			if today := p.after.FileByName(ref.Class, ref.Name); today != nil && p.after.Files[ref.ID] == nil {
+			if p.after.Files[ref.ID] != nil || old.Spec.Task.Uses(ref.ID) {
+				continue
+			}
+			if today := p.after.FileByName(ref.Class, ref.Name); today != nil {
 				next.Spec.Task.Files[i].ID = today.ID
 				p.Warn("%s %s has today's content: the earlier one was removed", ref.Class, ref.Name)
 				p.Add(api.Change{Service: &next})

@@ -2,6 +2,7 @@ package swarmapi
 
 import (
 	"cmp"
+	"context"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -17,7 +18,9 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/compose"
+	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/feature/dockerapi/dialect"
+	"github.com/orch-dev/orch/pkg/leader"
 	"github.com/orch-dev/orch/pkg/reconcile"
 )
 
@@ -179,6 +182,45 @@ func TestPreviousSpecAndUpdateStatus(t *testing.T) {
 	expect(t, "updated by orch", s.summary(), "5 of web:4, 5 of web:2, updating: update in progress")
 	s.send(api.DockerChange{Action: api.DockerRollback}, nil, nil)
 	expect(t, "its rollback", s.summary(), "5 of web:2, 5 of web:4, rollback_started: manually requested rollback")
+}
+
+// A rollback takes a secret that was made again, and the next update keeps it.
+func TestRollbackToARemovedSecret(t *testing.T) {
+	for _, mode := range []string{"Replicated", "ReplicatedJob"} {
+		s := newServices(t)
+		s.put(api.Change{File: &api.File{ID: "first", Class: api.ClassSecret, Name: "key"}})
+		expect(t, "refusal", s.create(`{'Name': 'web', 'Mode': {'`+mode+`': {}},
+			'TaskTemplate': {'ContainerSpec': {'Image': 'web:1', 'Secrets': [{'SecretID': 'first', 'SecretName': 'key', 'File': {'Name': 'k'}}]}}}`), "")
+		s.send(api.DockerChange{}, nil, func(spec *swarm.ServiceSpec) { spec.TaskTemplate.ContainerSpec.Secrets = nil })
+		s.put(api.DeleteFile(s.Snapshot().Files["first"]), api.Change{File: &api.File{ID: "anew", Class: api.ClassSecret, Name: "key"}})
+		s.send(api.DockerChange{Action: api.DockerRollback}, nil, nil)
+		s.send(api.DockerChange{}, nil, func(spec *swarm.ServiceSpec) {
+			spec.TaskTemplate.ContainerSpec.Secrets = append(spec.TaskTemplate.ContainerSpec.Secrets,
+				&swarm.SecretReference{SecretID: "anew", SecretName: "key", File: &swarm.SecretReferenceFileTarget{Name: "other"}})
+		})
+		expect(t, mode+": secrets", len(s.web().Spec.Task.Files), 2)
+	}
+}
+
+// The lookup of an image gets only a login that the client has sent. It finds the stored one itself, which may have expired.
+func TestLoginOfALookup(t *testing.T) {
+	s, stored := newServices(t), &api.RegistryAuth{Password: "sesame"}
+	s.create(plainWeb)
+	s.send(api.DockerChange{Auth: stored}, nil, nil)
+	for _, sent := range []*api.RegistryAuth{nil, stored} {
+		m := &feature.Manager{Replica: &leader.Replica{Store: s.Store}}
+		m.CheckDeploy = func(_ context.Context, req *api.DeployRequest) ([]string, error) {
+			expect(t, "login", req.Services[0].Task.RegistryAuth, sent)
+			return nil, nil
+		}
+		shown := s.shown()
+		shown.Spec.TaskTemplate.ForceUpdate++
+		req := &api.DockerChange{Action: api.DockerUpdate, Object: "web", Version: api.Index(shown.Version.Index), Auth: sent}
+		req.Spec, _ = json.Marshal(shown.Spec)
+		if answer, err := askNodes(t.Context(), m, req); err != nil || answer.pin == nil {
+			t.Errorf("no lookup: %v", err)
+		}
+	}
 }
 
 // A rollback that touches no task ends by itself, and leaves an update of the tasks alone.
