@@ -64,6 +64,7 @@ func Make(in Input, edits ...Edit) (*Plan, error) {
 	p.followFiles()
 	p.followPreStart()
 	p.reopenSlots()
+	p.warnEnded()
 	if err := p.check(); err != nil {
 		return nil, err
 	}

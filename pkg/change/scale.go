@@ -2,6 +2,7 @@ package change
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
@@ -34,7 +35,6 @@ func (e Scale) apply(p *Plan) error {
 			return err
 		}
 		p.putByHand(svc, spec) // replaces the change by which a sidecar has followed its owner
-		p.warnEnded(svc, min(svc.Spec.Replicas, spec.Replicas))
 	}
 	for _, svc := range sidecars { // also one that keeps its number while its owner gets fewer
 		if err := checkSidecar(p.after, p.after.Services[svc.ID]); err != nil {
@@ -44,8 +44,20 @@ func (e Scale) apply(p *Plan) error {
 	return nil
 }
 
-// warnEnded names the first of a service's lowest slots that has ended for good. It counts as a replica, but runs nothing.
-func (p *Plan) warnEnded(svc *api.Service, slots int) {
+// warnEnded warns about ended slots of services that get another number of replicas, or that a Scale names.
+func (p *Plan) warnEnded() {
+	scales := slices.ContainsFunc(p.edits, func(e Edit) bool { _, is := e.(Scale); return is })
+	for _, o := range p.Outcomes {
+		old, next := p.in.Snapshot.Services[o.Service.ID], &o.Service.Spec
+		if old != nil && (scales || old.Spec.Replicas != next.Replicas && old.Spec.SameTasks(next)) {
+			p.warnEndedSlot(o.Service, old.Spec.Replicas)
+		}
+	}
+}
+
+// warnEndedSlot names the first of a service's lowest slots that has ended for good. It counts as a replica, but runs nothing.
+func (p *Plan) warnEndedSlot(svc *api.Service, replicasBefore int) {
+	slots := min(replicasBefore, svc.Spec.Replicas)
 	bySlot := make(map[int][]*api.Task)
 	for _, t := range find.Tasks(p.after, svc.ID) {
 		bySlot[t.Slot] = append(bySlot[t.Slot], t)
@@ -56,7 +68,7 @@ func (p *Plan) warnEnded(svc *api.Service, slots int) {
 			ended = append(ended, slot)
 		}
 	}
-	outage := len(ended) == slots && slots < svc.Spec.Replicas // has a warning of its own
+	outage := len(ended) == slots && slots < replicasBefore // has a warning of its own
 	if len(ended) > 0 && !outage {
 		p.Warn("%[1]s.%[2]d has ended, and counts as a replica: `orch restart %[1]s.%[2]d` runs it again", svc.Spec.Name, ended[0])
 	}

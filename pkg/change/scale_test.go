@@ -97,6 +97,22 @@ func TestScaleNamesEndedSlot(t *testing.T) {
 	}
 }
 
+// The warning does not depend on the command. An update runs the slot again, so it has none.
+func TestDeployNamesEndedSlot(t *testing.T) {
+	for image, want := range map[string]bool{"app": true, "app:2": false} {
+		c := newCluster(t, 1, 1)
+		c.do(c.file(`services: {once: {image: app, restart: "no"}}`))
+		c.endAll(api.TaskComplete)
+		plan, err := c.plan(c.file(fmt.Sprintf(`services: {once: {image: %q, restart: "no", deploy: {replicas: 2}}}`, image)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := strings.Join(plan.Consequences().Warnings, ""); strings.Contains(got, "shop_once.1 has ended") != want {
+			t.Errorf("%s: the warning is %q", image, got)
+		}
+	}
+}
+
 // A global job runs once on each node, also if its constraints have left the node out for a while.
 func TestGlobalJobStaysComplete(t *testing.T) {
 	c := newCluster(t, 2, 1)
