@@ -135,9 +135,12 @@ func TestTaskSurvivesLackOfMemory(t *testing.T) {
 	m, c := newMachine(), newCluster()
 	run(t, m, c)
 	c.put(assigned("a", "n1"))
-	reaches(t, c, "a", api.TaskRunning)
+	since := reaches(t, c, "a", api.TaskRunning).At
 	m.set("a", func(s *api.ContainerState) { s.OOMKilled = true })
 	await(t, "the leader knows", func() bool { return reaches(t, c, "a", api.TaskRunning).OutOfMemory })
+	if at := c.status("a").At; !at.Equal(since) {
+		t.Errorf("the task runs since %v, want %v", at, since)
+	}
 }
 
 // The engine may report that a task ran out of memory just after it reports the task's end.

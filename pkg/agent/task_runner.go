@@ -252,7 +252,8 @@ func (r *taskRunner) report(s api.TaskStatus) {
 	if next == r.status {
 		return
 	}
-	if next.Fetched == r.status.Fetched && (next.Message == r.status.Message || next.State != r.status.State) {
+	sameNews := next.Message == r.status.Message && next.OutOfMemory == r.status.OutOfMemory
+	if next.Fetched == r.status.Fetched && (sameNews || next.State != r.status.State) {
 		next.At = r.agent.Now().UTC().Round(0)
 	}
 	r.status = next
