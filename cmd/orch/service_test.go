@@ -74,7 +74,12 @@ func TestServiceRemoveWaits(t *testing.T) {
 		asked++
 		lost := task("old", asked > 3) // it had ended before its node died
 		lost.Status.State, lost.NodeDown = api.TaskShutdown, true
-		return &api.TaskList{Tasks: []api.TaskEntry{task("new", false), task("old", asked >= 3), lost}}, nil
+		singleton := task("old", false) // it may run on a dead node until its fence ends it
+		singleton.Status.State, singleton.NodeDown = api.TaskRunning, true
+		if asked >= 3 {
+			singleton.Status.State = api.TaskOrphaned
+		}
+		return &api.TaskList{Tasks: []api.TaskEntry{task("new", false), task("old", asked >= 2), lost, singleton}}, nil
 	})
 	var out strings.Builder
 	cmd := newRootCommand()

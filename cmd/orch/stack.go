@@ -72,9 +72,10 @@ func awaitRemoval(cmd *cobra.Command, c *cli.Daemon, name, stack string, matches
 	})
 }
 
-// isOnNode reports whether a reachable node still has a container or volume of the task.
+// isOnNode reports whether a reachable node still has a container or volume of the task. A singleton on a dead node
+// counts until its fence has ended it.
 func isOnNode(t api.TaskEntry) bool {
-	return (!t.Status.Removed || t.Status.Kept) && t.Status.State != api.TaskOrphaned && !t.NodeDown
+	return (!t.Status.Removed || t.Status.Kept) && t.Status.State != api.TaskOrphaned && !(t.NodeDown && t.Status.State.Terminal())
 }
 
 // stackArg accepts one stack or none.
