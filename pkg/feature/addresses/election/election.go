@@ -40,8 +40,8 @@ const (
 	routedLinger = time.Minute
 	// successorWait is how long a holder that must hand over waits for a successor.
 	successorWait = 3 * time.Second
-	// settling is how long a successor stays although there is a better node. Otherwise an address would follow
-	// each exit of a service that keeps crashing.
+	// settling is how long an address stays although there is a better node, if it has come back within that time.
+	// Otherwise it would follow each exit of a service that keeps crashing. An update stops each node's task only once.
 	settling = 30 * time.Second
 )
 

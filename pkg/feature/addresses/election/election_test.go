@@ -53,7 +53,7 @@ func TestBetterNode(t *testing.T) {
 	w.stays(long, "b")
 }
 
-// A global service crashes on the holder every few seconds.
+// An update stops the tasks of a global service one after the other. Then the service crashes on the holder.
 func TestBetterNodeKeepsChanging(t *testing.T) {
 	w := newWorld(t, 3, addrA)
 	a, b := w.node("a"), w.node("b")
@@ -62,9 +62,13 @@ func TestBetterNodeKeepsChanging(t *testing.T) {
 	w.want("b")
 
 	a.better, b.better = nil, []api.NodeID{"a", "c"}
-	w.stays(settling-2*time.Second, "b")
-	w.served(3 * time.Second)
+	w.served(time.Second)
 	w.want("a")
+
+	a.better, b.better = []api.NodeID{"b", "c"}, nil
+	w.stays(settling-2*time.Second, "a")
+	w.served(3 * time.Second)
+	w.want("b")
 }
 
 func TestPowerCut(t *testing.T) {

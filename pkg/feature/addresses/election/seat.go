@@ -20,7 +20,8 @@ type seat struct {
 
 	listens time.Time // end of the warm-up
 	lingers time.Time // until then the node serves the address without a claim
-	settles time.Time // until then a successor ignores better nodes; zero afterwards
+	yielded time.Time // when the node last held the address and left it to a better node
+	settles time.Time // until then the holder ignores better nodes; zero afterwards
 
 	// Since when a condition has been true; zero while it is false.
 	open     time.Time // the address needs a holder, and this node could be it
@@ -125,6 +126,9 @@ func (s *seat) defend(in Input) {
 		return
 	}
 	s.claim.Leaving = s.unfit() != ""
+	if s.claim.Leaving && s.Unfit == "" {
+		s.yielded = in.Now
+	}
 	s.claim.Away = in.Restarting && !s.claim.Leaving
 	s.claim.Weak = s.claim.Weak && backed < confirmation
 	// In a partition, only a probe shows that the other side has the address.
@@ -182,7 +186,7 @@ func (s *seat) contend(in Input, load map[api.NodeID]int) {
 	case !s.agreed.IsZero():
 		if agreed >= myTurn {
 			s.take(handover && holders[0].Weak, in.Now)
-			if handover {
+			if handover && in.Now.Sub(s.yielded) < settling {
 				s.settles = in.Now.Add(settling)
 			}
 		}
