@@ -2,6 +2,7 @@ package api
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -87,6 +88,17 @@ func (u *UpdateStatus) Paused() bool {
 // IsRollback reports whether this is a rollback, in any state.
 func (u *UpdateStatus) IsRollback() bool {
 	return u != nil && (u.State == RollbackRunning || u.State == RollbackPaused || u.State == RollbackComplete)
+}
+
+// The messages of updates whose state a user has asked for.
+const (
+	RequestedByUser = "requested by a user"
+	ToRelease       = "to release " // followed by its number
+)
+
+// Requested reports whether a user has asked for the update's state, so that no failure has caused it.
+func (u *UpdateStatus) Requested() bool {
+	return u != nil && (u.Message == RequestedByUser || strings.HasPrefix(u.Message, ToRelease))
 }
 
 // Rules returns the configuration that applies: Rollback during a rollback, else Update.

@@ -24,7 +24,7 @@ func (e Steer) apply(p *Plan) error {
 }
 
 // ByUser is the reason of an update's state that a user asked for.
-const ByUser = "requested by a user"
+const ByUser = api.RequestedByUser
 
 func steer(snap *api.Snapshot, svc *api.Service, action api.Steer, now time.Time) (*api.Service, api.Action, error) {
 	name, u := svc.Spec.Name, svc.Update

@@ -261,6 +261,18 @@ func (l *leader) has(services ...api.ServiceEntry) *leader {
 	return l
 }
 
+// Nothing has failed if a user has asked for a rollback.
+func TestAdviceAfterRollback(t *testing.T) {
+	for why, advised := range map[string]bool{"requested by a user": false, "to release 3": false, "web.1 failed": true} {
+		l, web := newLeader(t), service("web", 2, api.RollbackComplete, true)
+		web.Update.Message = why
+		l.has(web).see(1)
+		if do := l.sent[0].Items[0].Do; (do != "") != advised {
+			t.Errorf("%s: the advice is %q", why, do)
+		}
+	}
+}
+
 func TestDeploys(t *testing.T) {
 	const running, completed, paused, back = api.UpdateRunning, api.UpdateCompleted, api.UpdatePaused, api.RollbackComplete
 	for name, run := range map[string]func(*leader){
