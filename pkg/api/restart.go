@@ -46,6 +46,9 @@ const (
 	minRun              = 9 * time.Second // before an exit with code 0 counts as intended: 10 s, but the engine notes the start late
 )
 
+// EarlyExitHint is the advice for a task that has exited with code 0, but not on purpose: see Task.EndedOnPurpose.
+const EarlyExitHint = "if it should run only once, set restart: on-failure; a worker that exits after 10 s or more counts as restarted on purpose"
+
 // SetDelay sets a delay that the user has given.
 func (p *RestartPolicy) SetDelay(d time.Duration) {
 	p.Delay, p.DelayGiven = d, d == DefaultRestartDelay

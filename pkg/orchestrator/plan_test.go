@@ -257,7 +257,7 @@ func TestRestart(t *testing.T) {
 			[]api.Change{created(1, 1, "", reason("its engine was stopped"))}},
 		{"restart after success with RestartAny", state(nil, complete), []api.Change{cleanedUp(complete), created(1, 1, "", reason("the last task exited"))}},
 		{"the second such restart comes with advice", state(nil, task("t22", 1, "a", api.TaskComplete, at(ago(20))), complete), []api.Change{cleanedUp(complete),
-			created(1, 1, "", reason("restart after 5s, 2 exits in a row: the last task exited; if it should run only once, set restart: on-failure"), notBefore(5*time.Second))}},
+			created(1, 1, "", reason("restart after 5s, 2 exits in a row: the last task exited; if it should run only once, set restart: on-failure; a worker that exits after 10 s or more counts as restarted on purpose"), notBefore(5*time.Second))}},
 		{"a retired task has not failed",
 			state(nil, earlier, edit(fresh, draining(45), desired(api.DesiredStop), reason("node host-a is drained"))),
 			[]api.Change{cleanedUp(edit(fresh, draining(45), reason("node host-a is drained"))), created(1, 1, "", reason("node host-a is drained"))}},

@@ -73,7 +73,7 @@ func (p *planner) afterEnd(svc *api.Service, ended []*task) restart {
 		r.notBefore = p.Now.Add(delay)
 		r.reason = fmt.Sprintf("restart after %v, %d exits in a row: %s", delay, n, r.reason)
 		if last.Status.State == api.TaskComplete { // docker compose would not restart it
-			r.reason += "; if it should run only once, set restart: on-failure"
+			r.reason += "; " + api.EarlyExitHint
 		}
 	}
 	return r

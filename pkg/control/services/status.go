@@ -227,7 +227,7 @@ func failure(svc *api.Service, t *api.Task) string {
 	case t.TimedOut():
 		return api.HookTimedOut
 	case t.Status.State == api.TaskComplete && svc.Spec.Restart.Condition == api.RestartAny && !svc.Spec.Mode.Job():
-		return "it ended with exit code 0; if it should run only once, set restart: on-failure"
+		return "it ended with exit code 0; " + api.EarlyExitHint
 	}
 	return ""
 }

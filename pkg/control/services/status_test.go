@@ -52,7 +52,7 @@ func TestStatus(t *testing.T) {
 	}
 	once := func(s *api.ServiceSpec) { s.Restart.Condition = api.RestartNone }
 	always := func(s *api.ServiceSpec) { s.Restart.Condition = api.RestartAny }
-	const toRunOn = "blog_web.2: it ended with exit code 0; if it should run only once, set restart: on-failure"
+	const toRunOn = "blog_web.2: it ended with exit code 0; if it should run only once, set restart: on-failure; a worker that exits after 10 s or more counts as restarted on purpose"
 	global := func(s *api.ServiceSpec) { s.Mode = api.ModeGlobal }
 	job := func(s *api.ServiceSpec) { s.Mode, s.MaxConcurrent = api.ModeReplicatedJob, 1 }
 	ended := func(slot int, state api.TaskState) *api.Task {
