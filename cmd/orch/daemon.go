@@ -61,7 +61,7 @@ func newMigrateCommand(c *cli.Daemon) *cobra.Command {
 
 // addHiddenCommands adds the commands that only the daemon starts.
 func addHiddenCommands(root *cobra.Command) {
-	root.AddCommand(newGuardCommand(), newPauseGuardCommand(), newSocketHolderCommand())
+	root.AddCommand(newGuardCommand(), newPauseGuardCommand(), newSocketHolderCommand(), newMirrorCommand())
 	http, _, _ := root.Find([]string{"http"})
 	http.AddCommand(newProxyCommand())
 }
@@ -117,5 +117,16 @@ func newSocketHolderCommand() *cobra.Command {
 		Hidden: true,
 		Args:   cli.ExactArgs(1, "the path of the socket"),
 		RunE:   func(cmd *cobra.Command, args []string) error { return node.RunSocketHolder(cmd.Context(), args[0]) },
+	}
+}
+
+// newMirrorCommand returns the command that the daemon starts for each copy of a mirrored volume.
+func newMirrorCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:    "run-mirror DIRECTORY",
+		Short:  "Carry the writes of a mirrored volume, also while the daemon is away",
+		Hidden: true,
+		Args:   cli.ExactArgs(1, "the run directory of the copy"),
+		RunE:   func(cmd *cobra.Command, args []string) error { return node.RunMirror(cmd.Context(), args[0]) },
 	}
 }

@@ -68,6 +68,12 @@ func (a *Agent) View() *api.Snapshot {
 	return view
 }
 
+// ViewChanged returns a channel that closes when View has a newer state.
+func (a *Agent) ViewChanged() <-chan struct{} {
+	_, changed := a.view.Get()
+	return changed
+}
+
 // version returns the version of the view, zero before the first contact.
 func (a *Agent) version() (v api.Version) {
 	if view := a.View(); view != nil {

@@ -146,6 +146,12 @@ func (d *Directory) reportTo() (addr string, atHome bool) {
 	return cmp.Or(d.home, d.current), d.home != ""
 }
 
+// Reporting returns a client of the manager that gets the node's reports.
+func (d *Directory) Reporting() *rpc.Client {
+	addr, _ := d.reportTo()
+	return d.peers.Manager(addr)
+}
+
 // detour selects the other managers in turn: those that are alive according to gossip, if there are any.
 func (d *Directory) detour() (addr string, found bool) {
 	d.mu.Lock()

@@ -116,6 +116,8 @@ type DeployRequest struct {
 	Files    []FileSpec    `json:"files,omitempty"` // secrets and configs
 	// ExternalVolumes must exist already.
 	ExternalVolumes []string `json:"externalVolumes,omitempty"`
+	// Mirrors are the volumes that get a second copy, sorted. A mirror that is not listed stays as it is.
+	Mirrors []MirrorSpec `json:"mirrors,omitempty"`
 	// Prune removes the stack's services that are not in Services.
 	Prune   bool    `json:"prune,omitempty"`
 	Resolve Resolve `json:"resolve,omitempty"`

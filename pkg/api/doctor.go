@@ -99,6 +99,9 @@ type ProgramFacts struct {
 	ResticError string `json:"resticError,omitempty"` // why an installed restic is unusable
 	FillsHoles  bool   `json:"fillsHoles,omitempty"`  // restic restores sparse files at their full size
 	Rsync       bool   `json:"rsync"`
+	// MirrorLacks names what the machine lacks for mirrored volumes. Mirrors: the cluster has some.
+	MirrorLacks string `json:"mirrorLacks,omitempty"`
+	Mirrors     bool   `json:"mirrors,omitempty"`
 }
 
 // SELinuxFacts describe a node whose engine confines containers with SELinux.

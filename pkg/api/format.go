@@ -17,7 +17,8 @@ const (
 	FormatAccess  Format = 4 // routes with access rules, which an older version would drop
 	FormatRecords Format = 5 // records of features: see RecordKind; backup policies; address hooks
 	FormatRules   Format = 6 // rules of the network, which an older version would drop
-	NewestFormat         = FormatRules
+	FormatMirrors Format = 7 // mirrored volumes, whose tasks an older version would start on any copy
+	NewestFormat         = FormatMirrors
 )
 
 // Format returns the lowest format that supports a change.

@@ -112,6 +112,8 @@ type NodeInfo struct {
 	// MoreVolumes: the lists may be incomplete. There are too many volumes, or a driver does not
 	// answer.
 	MoreVolumes bool `json:"moreVolumes,omitempty"`
+	// MirrorLacks names what the machine lacks for mirrored volumes.
+	MirrorLacks string `json:"mirrorLacks,omitempty"`
 	// Stamps has the stamps of Volumes, by name. Nil: not reported.
 	Stamps map[string]VolumeStamp `json:"stamps,omitzero"`
 }

@@ -34,6 +34,8 @@ const (
 	FeatureVolumeRecords NodeFeature = "volume-records"
 	// FeatureNetRules is Port.Allow, ServiceSpec.Connections and Reach, HTTPRoute.Rate, blocks and captures.
 	FeatureNetRules NodeFeature = "net-rules"
+	// FeatureMirrors is DeployRequest.Mirrors and the records of Mirrors.
+	FeatureMirrors NodeFeature = "mirrors"
 )
 
 // featureNames has the features of this version, with their names in messages.
@@ -56,6 +58,7 @@ var featureNames = map[NodeFeature]string{
 	FeatureReceipts:      "repeated writes",
 	FeatureVolumeRecords: "records of volumes",
 	FeatureNetRules:      "rules of the network",
+	FeatureMirrors:       "mirrored volumes",
 }
 
 // WithFeatures returns the info with the features of this version. It also sets the fields that

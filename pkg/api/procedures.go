@@ -103,6 +103,9 @@ var (
 	CallImageSources = unary[ImageSourcesRequest, ImageSources]("/orch.cluster/ImageSources", AccessMember, ByLeader, Writes) // the sources get a grant
 )
 
+// ProposeMirrorPath is the procedure by which a node changes the record of a mirror. pkg/volume has its messages.
+var ProposeMirrorPath = row("/orch.cluster/ProposeMirror", AccessMember, ByLeader, Writes)
+
 // CallMayRepeat succeeds if there is a leader, and a write with an unknown outcome can be repeated safely.
 var CallMayRepeat = unary[Empty, Empty]("/orch.cluster/MayRepeat", AccessAnyone, ByLeader, Reads)
 
@@ -195,6 +198,7 @@ var (
 	CallVolumes       = unary[VolumesRequest, VolumeList]("/orch.cluster/Volumes", AccessViewer, ByLeader, Reads)
 	CallExpireBackups = unary[ExpireRequest, ExpiredBackups]("/orch.cluster/ExpireBackups", AccessAdmin, ByLeader, Writes)
 	CallRemoveVolume  = unary[RemoveVolumeRequest, RemovedVolume]("/orch.cluster/RemoveVolume", AccessAdmin, ByLeader, Writes)
+	CallUnmirror      = unary[VolumeRequest, Empty]("/orch.cluster/Unmirror", AccessAdmin, ByLeader, Writes)
 	CallVolumeBackups = unary[VolumeRequest, VolumeBackups]("/orch.cluster/VolumeBackups", AccessViewer, ByLeader, Reads)
 	CallBackUpVolume  = stream[BackUpRequest, BackupProgress]("/orch.cluster/BackUpVolume", AccessAdmin, ByLeader, Writes)
 	CallVerifyBackup  = stream[VolumeRequest, BackupProgress]("/orch.cluster/VerifyBackup", AccessAdmin, ByLeader, Writes) // a test restore of the newest

@@ -15,14 +15,14 @@ func TestEveryProcedureHasARow(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	named, rows := regexp.MustCompile(`\bCall[A-Z]\w* += .*`), 0
+	named, rows := regexp.MustCompile(`\b(Call[A-Z]\w*|var \w+Path) += .*`), 0
 	for _, name := range files {
 		text, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for _, line := range named.FindAllString(string(text), -1) {
-			if !strings.Contains(line, `]("/orch.`) {
+			if !strings.Contains(line, `("/orch.`) {
 				t.Errorf("%s: %s: give it a row in procedures.go", name, line)
 				continue
 			}

@@ -73,7 +73,7 @@ func (r *DeployRequest) Validate() error {
 	if err := r.ValidateRun(); err != nil {
 		return err
 	}
-	return r.validateSidecars()
+	return cmp.Or(r.validateSidecars(), r.validateMirrors())
 }
 
 // ValidateRun is Validate for Run.File, whose service may have the network of a deployed service.

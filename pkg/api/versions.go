@@ -116,6 +116,8 @@ var additions = []addition{
 		spec: anyPolicy(func(p BackupPolicy) bool { return p.Thin != Thinning{} })},
 	{name: "`reach`, `limit`, `rate`, a port's `allow`, or a block", since: "0.4", feature: FeatureNetRules, needed: allNodes, format: FormatRules,
 		spec: (*ServiceSpec).HasNetRules, differs: rulesDiffer, stored: func(c *Change) bool { return c.Record != nil && c.Record.Kind == BlockKind }},
+	{name: "`x-orch.copies`", since: "0.4", feature: FeatureMirrors, format: FormatMirrors,
+		deploy: func(r *DeployRequest) bool { return len(r.Mirrors) > 0 }, stored: func(c *Change) bool { return c.Record != nil && c.Record.Kind == Mirrors.Name }},
 }
 
 func anyPolicy(uses func(BackupPolicy) bool) func(*ServiceSpec) bool {

@@ -22,6 +22,8 @@ const (
 	CopyOld     CopyState = "old"     // replaced by a restore or a move, or forgotten: no task uses it
 	CopyShared  CopyState = "shared"  // the same on every node
 	CopyNone    CopyState = "none"    // no node has the volume, but a store has backups
+	CopyMirror  CopyState = "mirror"  // the second copy of a mirrored volume, with every acknowledged write
+	CopyJoining CopyState = "joining" // the same, while it is being filled
 )
 
 // VolumeEntry is a row of `orch volume ls`: one node's copy of a volume.
@@ -39,6 +41,7 @@ type VolumeEntry struct {
 	Verified   time.Time     `json:"verified,omitzero"`  // the last successful test restore
 	Problem    string        `json:"problem,omitempty"`  // with its backups, or a transfer that has just failed
 	Transfer   string        `json:"transfer,omitempty"` // describes a restore or move in progress
+	Mirror     string        `json:"mirror,omitempty"`   // describes the copy's part in a mirror
 }
 
 // VolumeRequest names a volume.

@@ -80,6 +80,8 @@ type TransferVolume struct {
 	// Moved: the content comes from the current copy. Copied is the Granted.At of its first copy.
 	Moved  bool      `json:"moved,omitempty"`
 	Copied time.Time `json:"copied,omitzero"`
+	// Mirrored: the volume is a mirror, and moves by a switch to a second copy on the target.
+	Mirrored bool `json:"mirrored,omitempty"`
 
 	Backup *VolumeBackup `json:"backup,omitempty"` // of a restore
 	// Staged is the volume on the target that has the next content. Empty: the target's own copy is used.
@@ -105,8 +107,27 @@ type VolumeHold struct {
 // VolumeHolds has the holds by the names of their volumes.
 var VolumeHolds = RecordKind[VolumeHold]{Name: "volume hold"}
 
-// HoldOn returns the Reason of the hold that keeps t from node on, or "" if none of its volumes is held there.
+// HoldOn names the work that keeps t from node on, or returns "" if none of its volumes is held there.
 func (s *Snapshot) HoldOn(t *Task, on *Node) string {
+	if work := s.TransferOn(t, on); work != "" || len(s.Records) == 0 || on == nil {
+		return work
+	}
+	for i := range t.Spec.Mounts {
+		if m := &t.Spec.Mounts[i]; m.NamedVolume() {
+			mirror, err := Mirrors.Get(s, t.Fill(m.Source, on))
+			if err != nil {
+				return err.Error()
+			}
+			if mirror != nil && mirror.holds(on.ID) != "" {
+				return mirror.holds(on.ID)
+			}
+		}
+	}
+	return ""
+}
+
+// TransferOn is HoldOn for restores and moves alone.
+func (s *Snapshot) TransferOn(t *Task, on *Node) string {
 	if len(s.Records) == 0 || on == nil {
 		return ""
 	}

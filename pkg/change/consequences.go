@@ -72,7 +72,7 @@ func (f *forecast) leaveOutHeld() {
 		if svc == nil || f.plan.after.Services[svc.ID] == nil {
 			continue
 		}
-		if work := f.snap.HoldOn(t, f.snap.Nodes[t.NodeID]); work != "" {
+		if work := f.snap.TransferOn(t, f.snap.Nodes[t.NodeID]); work != "" {
 			delete(f.concerned, svc.ID)
 			if svc != f.before.Services[svc.ID] {
 				f.held = append(f.held, "service "+svc.Spec.Name+" waits for "+work+": what happens to its tasks afterwards is not known yet")

@@ -9,6 +9,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/orchestrator"
 	"github.com/orch-dev/orch/pkg/reconcile"
+	"github.com/orch-dev/orch/pkg/volume"
 )
 
 // rehearsalBudget limits the time of a rehearsal to about a second. Each round costs as much as the state
@@ -91,10 +92,10 @@ func ServingIn(snap *api.Snapshot) map[api.ServiceID]bool {
 
 // obey has the nodes do what the leader wants, and report it.
 func (r *rehearsal) obey(round int) {
-	var reports []api.Change
+	reports := volume.ObeyMirrors(r.snap, r.now)
 	for _, t := range r.snap.Tasks {
 		node := r.snap.Nodes[t.NodeID]
-		if node == nil || node.State != api.NodeReady || node.Info.EngineSilent || t.Status.State == api.TaskPending {
+		if node == nil || node.State != api.NodeReady || node.Info.EngineSilent || t.Status.State == api.TaskPending || volume.AwaitsMirror(r.snap, t) {
 			continue
 		}
 		status := r.report(t)

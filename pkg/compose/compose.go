@@ -54,6 +54,8 @@ type Project struct {
 	// Networks and Volumes lists only those that a service uses.
 	Networks []NetworkSpec
 	Volumes  []VolumeSpec
+	// Mirrors lists the volumes with x-orch.copies, sorted.
+	Mirrors []api.MirrorSpec
 	// Files lists the secrets and configs that a service uses, with their content.
 	Files []api.FileSpec
 	// Pull has the pull_policy of services, by full name.

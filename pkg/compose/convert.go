@@ -78,6 +78,7 @@ func (c *converter) convert() {
 	c.hooks()
 	c.networks()
 	c.volumes()
+	c.mirrors()
 	c.files()
 	c.publishedOnce()
 	c.cycles()

@@ -1,12 +1,21 @@
 package doctor
 
 // programs reports on restic and rsync. A missing restic is a fault only in a cluster with a store. A missing rsync
-// never is, because only a move needs it, and says so.
+// never is, because only a move needs it, and says so. The engine of mirrors matters only in a cluster with one.
 func programs(f *node) []Finding {
 	p := f.Programs
 	if p == nil {
 		return nil
 	}
+	if p.Mirrors && p.MirrorLacks != "" {
+		return append(backupPrograms(f), bad(Warn, "`apt install qemu-utils qemu-system-common libnbd-bin xfsprogs` or `dnf install qemu-img nbdfuse xfsprogs`",
+			"this node cannot keep mirrored volumes: it lacks %s", p.MirrorLacks))
+	}
+	return backupPrograms(f)
+}
+
+func backupPrograms(f *node) []Finding {
+	p := f.Programs
 	rsync := "rsync is installed"
 	if !p.Rsync {
 		rsync = "rsync is not installed, so volumes cannot move to or from this node"

@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/client"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/docker/images"
 	"github.com/orch-dev/orch/pkg/wait"
@@ -100,13 +102,24 @@ func (e *engine) remove(ctx context.Context, lab string) error {
 	if err != nil {
 		return fmt.Errorf("list volumes of lab %s: %w", lab, err)
 	}
-	errs := []error{removePrograms(ctx)}
+	errs := []error{removePrograms(ctx), e.unmountMirrors(ctx, lab, "")}
 	for _, v := range list.Items {
 		if _, err := e.docker.VolumeRemove(ctx, v.Name, client.VolumeRemoveOptions{Force: true}); err != nil {
 			errs = append(errs, fmt.Errorf("remove volume %s: %w", v.Name, err))
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// unmountMirrors unmounts the mirrored volumes of a node, or of all nodes. Their processes have ended.
+func (e *engine) unmountMirrors(ctx context.Context, lab, node string) error {
+	list, err := e.docker.VolumeList(ctx, client.VolumeListOptions{Filters: labelled(lab, node)})
+	for _, v := range list.Items {
+		if v.Driver == "local" {
+			_ = unix.Unmount(filepath.Dir(v.Mountpoint), unix.MNT_DETACH) // most volumes are no mirrors
+		}
+	}
+	return err
 }
 
 // removePrograms removes the images that nodes have made of their orch program, unless other labs use them.

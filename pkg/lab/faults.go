@@ -50,7 +50,7 @@ func (l *Lab) Status(n *Node) Status {
 	}
 }
 
-// Kill cuts a node's power. Its wire goes down, its daemon and its containers get SIGKILL, and its memory is
+// Kill cuts a node's power. Its wire goes down, its daemon, its mirrors and its containers get SIGKILL, and its memory is
 // lost: eBPF programs, maps, and the run directory. Its disk stays.
 func (l *Lab) Kill(ctx context.Context, node string) error {
 	if err := l.Cut(node); err != nil {
@@ -68,7 +68,11 @@ func (l *Lab) Kill(ctx context.Context, node string) error {
 		return err
 	}
 	defer docker.close()
-	return errors.Join(docker.kill(ctx, l.options.Name, n.Name), removeTree(n.PinDir), removeTree(n.RunDir))
+	for _, p := range processes(func(p *process) bool { return isMirrorOf(p, n.RunDir) }) {
+		err = errors.Join(err, p.end(ctx, unix.SIGKILL))
+		p.close()
+	}
+	return errors.Join(err, docker.kill(ctx, l.options.Name, n.Name), docker.unmountMirrors(ctx, l.options.Name, n.Name), removeTree(n.PinDir), removeTree(n.RunDir))
 }
 
 // KillDaemon sends SIGKILL to a node's daemon and waits for its end.

@@ -19,6 +19,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/dataplane"
+	"github.com/orch-dev/orch/pkg/mirror"
 	"github.com/orch-dev/orch/pkg/netdev"
 	"github.com/orch-dev/orch/pkg/network"
 	"github.com/orch-dev/orch/pkg/restic"
@@ -68,7 +69,7 @@ func (m *member) diagnose(ctx context.Context, _ *api.Empty) (_ *api.NodeFacts, 
 	var engine sync.WaitGroup // an engine that hangs must not use up the time of the other tests
 	defer engine.Wait()
 	engine.Go(func() { m.tryEngine(ctx, f) })
-	engine.Go(func() { f.Programs = findPrograms(ctx) })
+	engine.Go(func() { f.Programs = findPrograms(ctx, m.view()) })
 	if view := m.view(); view != nil && f.Refused == "" {
 		if lacks := encryption.lacks(); lacks == "" || view.Encrypts() {
 			f.Features = append(f.Features, api.Feature{Name: "WireGuard", Have: lacks == "", Without: "tasks of encrypted networks cannot run here, and clients cannot reach them through this node"})
@@ -84,12 +85,12 @@ func (m *member) diagnose(ctx context.Context, _ *api.Empty) (_ *api.NodeFacts, 
 	return f, nil
 }
 
-// findPrograms looks for restic and rsync.
-func findPrograms(ctx context.Context) *api.ProgramFacts {
+// findPrograms looks for restic, rsync and the engine of mirrors.
+func findPrograms(ctx context.Context, view *api.Snapshot) *api.ProgramFacts {
 	ctx, cancel := context.WithTimeout(ctx, engineTimeout)
 	defer cancel()
 	_, err := exec.LookPath("rsync")
-	f := &api.ProgramFacts{Rsync: err == nil}
+	f := &api.ProgramFacts{Rsync: err == nil, MirrorLacks: mirror.Lacks(), Mirrors: view != nil && len(api.Mirrors.Encoded(view)) > 0}
 	switch version, err := restic.Installed(ctx, ""); {
 	case errors.Is(err, restic.ErrMissing):
 	case err != nil:

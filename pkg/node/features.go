@@ -17,6 +17,7 @@ import (
 	"github.com/orch-dev/orch/pkg/feature/imagegc"
 	"github.com/orch-dev/orch/pkg/feature/jobs"
 	"github.com/orch-dev/orch/pkg/feature/judge"
+	"github.com/orch-dev/orch/pkg/feature/mirrors"
 	"github.com/orch-dev/orch/pkg/feature/netrules"
 	"github.com/orch-dev/orch/pkg/feature/notify"
 	"github.com/orch-dev/orch/pkg/feature/releases"
@@ -30,6 +31,7 @@ func (m *member) listFeatures() feature.List {
 	return feature.List{
 		deployers.New(),
 		volumes.New(volumes.Config{Engine: m.engine, View: m.view, Changed: m.agent.Changed, Log: m.log}),
+		mirrors.New(m.mirrors),
 		backups.New(backups.Config{
 			Hostname: m.Hostname, Engine: m.engine, Peers: m.peers, View: m.view, Log: m.log.With("part", "backups"),
 			RunDir: m.resticDir(), CacheDir: filepath.Join(m.StateDir, "restic-cache"),

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/mirror"
 	"github.com/orch-dev/orch/pkg/node/identity"
 )
 
@@ -37,6 +38,7 @@ func (m *member) info(ctx context.Context) api.NodeInfo {
 		m.log.Error("cannot read the keys of encryption between nodes", "err", err)
 	}
 	id := m.id.Get()
+	info.MirrorLacks = mirror.Lacks()
 	info.Encryption = &api.Encryption{Lacks: encryption.lacks(), Keys: keys}
 	info.Datapath, info.Issuer, info.GossipRing = m.network.Describe(), id.Credentials().Issuer, api.GossipRingID(id.GossipRing())
 	if addr := m.metricsAt.Load(); addr != nil {

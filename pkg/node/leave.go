@@ -12,6 +12,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/dataplane"
 	"github.com/orch-dev/orch/pkg/docker"
+	"github.com/orch-dev/orch/pkg/feature/mirrors"
 	"github.com/orch-dev/orch/pkg/netdev"
 	"github.com/orch-dev/orch/pkg/node/departure"
 	"github.com/orch-dev/orch/pkg/node/identity"
@@ -56,7 +57,7 @@ func (b *base) removeTasks(ctx context.Context, self identity.Self, purge bool) 
 		return err
 	}
 	defer func() { _ = engine.Close() }()
-	err = errors.Join(engine.Purge(ctx), os.RemoveAll(fenceDir(b.RunDir)), b.removeSockets())
+	err = errors.Join(engine.Purge(ctx), mirrors.Release(ctx, b.mirrorHost(), engine), os.RemoveAll(fenceDir(b.RunDir)), b.removeSockets())
 	if err == nil {
 		err = engine.Images.RemovePrograms(ctx)
 	}

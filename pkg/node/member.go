@@ -20,6 +20,7 @@ import (
 	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/feature/addresses"
 	"github.com/orch-dev/orch/pkg/feature/dockerapi"
+	"github.com/orch-dev/orch/pkg/feature/mirrors"
 	"github.com/orch-dev/orch/pkg/feature/netrules"
 	"github.com/orch-dev/orch/pkg/fence"
 	"github.com/orch-dev/orch/pkg/membership"
@@ -51,6 +52,7 @@ type member struct {
 	features  feature.List
 	mux       *rpc.Mux
 	addresses *addresses.Keeper
+	mirrors   *mirrors.Keeper
 	docker    *dockerapi.Server
 
 	metricsAt atomic.Pointer[string] // api.NodeInfo.MetricsAddr; nil during the start
@@ -206,8 +208,9 @@ func (m *member) openGossip() error {
 
 // openAgent creates the agent, and starts the parts that call it.
 func (m *member) openAgent() error {
+	m.mirrors = m.newMirrorKeeper()
 	m.agent = agent.New(agent.Config{
-		Node: m.self.Node, Addr: netip.AddrPortFrom(m.self.Addr, m.ports(m.self).API), Runtime: m.engine, Links: m.network.links,
+		Node: m.self.Node, Addr: netip.AddrPortFrom(m.self.Addr, m.ports(m.self).API), Runtime: mirroredEngine{m.engine, m.mirrors}, Links: m.network.links,
 		Dataplane: m.network, Tunnels: tunnels{m.network.tunnels}, Ports: m.sysctls, Names: m.network.names, Follower: m.traffic.follower, Gossip: m.gossip,
 		Managers: m.managers, Fence: m.fence, Copies: m.managers, Search: m.network.resolv.Search,
 		Info: m.info, Now: time.Now, Log: m.log.With("part", "agent"),
@@ -273,6 +276,7 @@ func (m *member) serveAPI() error {
 		return err
 	}
 	server := rpc.NewServer(m.api, m.sec, m.log.With("part", "api"))
+	server.SetMirrorServer(m.mirrors)
 	m.run("api", func(ctx context.Context) error {
 		return server.ServePeers(ctx, l, func(conn net.Conn) {
 			if g := m.manager.Load(); g != nil {

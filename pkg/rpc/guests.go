@@ -37,6 +37,7 @@ type gate struct {
 	config    *tls.Config
 	guestTime time.Duration
 	raft      func(net.Conn)
+	mirrors   MirrorServer
 	log       *slog.Logger
 	guests    guests
 	quota     *quota // connections of members other than managers
@@ -103,6 +104,8 @@ func (g *gate) admit(ctx context.Context, guest *guest) {
 		}
 	case isRaft(state.NegotiatedProtocol) && g.raft != nil:
 		g.raft(conn)
+	case state.NegotiatedProtocol == protocolMirror && g.mirrors != nil:
+		g.serveMirror(ctx, conn, guest.Conn)
 	default:
 		_ = conn.Close()
 	}

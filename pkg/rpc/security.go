@@ -20,8 +20,9 @@ import (
 // with the epoch of the managers' group, except for the first group. So managers of different
 // groups cannot connect.
 const (
-	protocolAPI  = "h2"
-	protocolRaft = "orch-raft/1"
+	protocolAPI    = "h2"
+	protocolRaft   = "orch-raft/1"
+	protocolMirror = "orch-mirror/1"
 )
 
 // raftProtocol returns the protocol of Raft in the node's group.
@@ -75,7 +76,7 @@ func (s *Security) server(raft bool) *tls.Config {
 		if own == nil {
 			return nil, errNotMember
 		}
-		protocols := []string{protocolAPI}
+		protocols := []string{protocolAPI, protocolMirror}
 		if raft {
 			protocols = append(protocols, s.raftProtocol())
 		}

@@ -122,9 +122,10 @@ func (m *Mux) HandlePrefix(prefix string, h http.Handler) { m.http.Handle(prefix
 
 // Server serves procedures on the local socket and the API port.
 type Server struct {
-	mux http.Handler
-	sec *Security
-	log *slog.Logger
+	mux     http.Handler
+	sec     *Security
+	log     *slog.Logger
+	mirrors MirrorServer
 }
 
 func NewServer(mux http.Handler, sec *Security, log *slog.Logger) *Server {
@@ -185,6 +186,7 @@ func shareSocket(path, group string) error {
 // that is nil.
 func (s *Server) ServePeers(ctx context.Context, l net.Listener, raft func(net.Conn)) error {
 	gate := newGate(l, s.sec, raft, s.log)
+	gate.mirrors = s.mirrors
 	srv := s.server(s.guard(s.mux))
 	srv.Protocols.SetHTTP2(true)
 	srv.ConnContext, srv.HTTP2 = withPeer, pings

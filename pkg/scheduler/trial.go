@@ -67,7 +67,7 @@ func (tr *Trial) Replace(svc *api.Service, slot api.SlotKey, old *api.Task) api.
 		return api.Prospect{Beside: beside}
 	}
 	defer tr.undoFrom(mark)
-	refused := api.Prospect{Bound: home != nil && slices.Contains(home.nodes, from), Crowded: f.crowded(needs, home)}
+	refused := api.Prospect{Bound: home != nil && !home.follows && slices.Contains(home.nodes, from), Crowded: f.crowded(needs, home)}
 	if next.NodeID != "" {
 		_, refused.Refused = f.placeOn(needs)
 	} else {

@@ -20,6 +20,7 @@ type home struct {
 	nodes   []int
 	removed string // hostname of a removed node with the volume
 	held    bool   // a lost task may still use the volume on the returned node
+	follows bool   // all volumes are mirrors, which leave a node together with their tasks
 	apart   string // where the volume is, if the task can use none of its nodes
 }
 
@@ -103,7 +104,7 @@ func (p *planner) homeOf(t *api.Task) *home {
 			if len(both) == 0 {
 				return &home{volume: h.volume, apart: h.names(p) + ", while the volume " + all.volume + " is on " + all.names(p)}
 			}
-			all = &home{volume: all.volume, nodes: both, held: all.held || h.held}
+			all = &home{volume: all.volume, nodes: both, held: all.held || h.held, follows: all.follows && h.follows}
 		}
 	}
 	return all
@@ -133,7 +134,7 @@ func (p *planner) homeOfVolume(t *api.Task, m *api.Mount) *home {
 	case data.Disputed:
 		return &home{volume: name, apart: "a node that the cluster's restored state does not know about"}
 	}
-	h := &home{volume: name, removed: data.Removed}
+	h := &home{volume: name, removed: data.Removed, follows: data.Follows}
 	for _, id := range data.Nodes {
 		h.nodes = append(h.nodes, p.position[id])
 	}

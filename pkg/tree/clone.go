@@ -24,6 +24,14 @@ func CanClone(dir string) bool {
 	return unix.IoctlFileClone(int(files[0].Fd()), int(files[1].Fd())) == nil
 }
 
+// Copy makes the directory to a copy of from, and flushes it. To must be missing, and nothing may write to from meanwhile.
+func Copy(ctx context.Context, from, to string) error {
+	if err := run(command(ctx, "cp", "--archive", "--no-target-directory", "--", from, to), priority.Urgent); err != nil {
+		return fmt.Errorf("copy %s: %w", from, err)
+	}
+	return Sync(to)
+}
+
 // Clone makes the directory to a copy of from that shares its blocks. To must be missing or empty, and nothing may
 // write to from meanwhile. After an error the caller removes to.
 //

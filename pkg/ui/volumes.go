@@ -34,7 +34,7 @@ func volumeHealth(e *api.VolumeEntry) health {
 	switch {
 	case e.State == api.CopyLost || e.Problem != "":
 		return bad
-	case e.Transfer != "":
+	case e.Transfer != "" || e.State == api.CopyJoining:
 		return busy
 	case e.State == api.CopyOld || e.State == api.CopyNone:
 		return idle

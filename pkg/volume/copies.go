@@ -105,7 +105,7 @@ func (r *Records) uses() (uses []use, shared map[string]bool) {
 		for i := range t.Spec.Mounts {
 			m := &t.Spec.Mounts[i]
 			switch at, lasts := placeOf(t, m, r.snap.Nodes[t.NodeID]); {
-			case !lasts:
+			case !lasts, r.IsMirrored(at.volume) && r.mirrors[at.volume].Primary.Node != at.node:
 			case known.Has(m, at.volume):
 				shared[at.volume] = true
 			default:
@@ -180,6 +180,9 @@ func (c *Copy) dropServices(drop func(api.ServiceID) bool) {
 // while the state has a task that has used it, because noteUse would otherwise add it again.
 func (r *Records) followNode(c *Copy, v *Volume, mounted map[place]bool) bool {
 	c.dropServices(func(id api.ServiceID) bool { return r.snap.Services[id] == nil })
+	if r.IsMirrored(v.Name) && !c.Abandoned {
+		return true
+	}
 	n := r.snap.Nodes[c.Node]
 	if n == nil {
 		if back := joinedAgain(r.snap, &c.VolumeCopy); back != nil && v.find(back.ID, c.Slot) == nil {
@@ -216,7 +219,7 @@ func (r *Records) listings() map[string][]api.NodeID {
 	r.listed = map[string][]api.NodeID{}
 	for _, n := range api.Sorted(r.snap.Nodes) {
 		for _, name := range n.Info.Volumes {
-			if v := r.byName[name]; v == nil || !slices.ContainsFunc(v.Copies, func(c Copy) bool { return c.Node == n.ID }) {
+			if v := r.byName[name]; v == nil || !r.IsMirrored(name) && !slices.ContainsFunc(v.Copies, func(c Copy) bool { return c.Node == n.ID }) {
 				r.listed[name] = append(r.listed[name], n.ID)
 			}
 		}

@@ -16,17 +16,26 @@ func OnlyOn(copies []api.VolumeCopy, goes func(api.NodeID) bool) []api.VolumeCop
 	})
 }
 
-// PlanAbandon abandons all volume copies on the nodes selected by gone.
-func PlanAbandon(snap *api.Snapshot, gone func(api.NodeID) bool) []api.Change {
+// LostWith is OnlyOn for a state. A mirror is not lost while its second copy is current, and stays.
+func LostWith(snap *api.Snapshot, goes func(api.NodeID) bool) []api.VolumeCopy {
 	r := Read(snap)
-	for _, v := range r.byName {
-		r.giveUp(v, gone)
+	return slices.DeleteFunc(OnlyOn(r.copies(), goes), func(c api.VolumeCopy) bool { return r.survives(c.Volume, goes) })
+}
+
+// PlanAbandon abandons all volume copies on the nodes selected by gone, except those of mirrors that survive.
+func PlanAbandon(snap *api.Snapshot, gone func(api.NodeID) bool) (changes []api.Change) {
+	r := Read(snap)
+	for _, v := range r.All() {
+		if !r.survives(v.Name, gone) {
+			changes = append(changes, r.giveUp(v, gone)...)
+		}
 	}
-	return r.changes()
+	return append(changes, r.changes()...)
 }
 
 // giveUp abandons a volume's copies on some nodes. A slot that falls back to an older copy starts anew.
-func (r *Records) giveUp(v *Volume, gone func(api.NodeID) bool) {
+// It returns the changes of the volume's mirror.
+func (r *Records) giveUp(v *Volume, gone func(api.NodeID) bool) []api.Change {
 	before := v.clone()
 	r.abandon(v, func(c *Copy) bool { return gone(c.Node) })
 	for i := range v.Copies {
@@ -34,6 +43,10 @@ func (r *Records) giveUp(v *Volume, gone func(api.NodeID) bool) {
 			c.Content = Content{}
 		}
 	}
+	if m := r.mirrors[v.Name]; m != nil && gone(m.Primary.Node) {
+		return r.restartMirror(v.Name)
+	}
+	return nil
 }
 
 // PlanDeparture applies the fate to volumes that exist only on a node that is to leave. It returns
@@ -43,7 +56,7 @@ func PlanDeparture(snap *api.Snapshot, node *api.Node, fate api.VolumeFate) ([]a
 		return nil, api.Errorf(api.CodeInvalid, "unknown fate of volumes %q: use %s or %s", fate, api.VolumesAbandoned, api.VolumesAwaited)
 	}
 	r, leaves := Read(snap), func(id api.NodeID) bool { return id == node.ID }
-	if only := OnlyOn(r.copies(), leaves); len(only) > 0 && fate == api.VolumesKept {
+	if only := LostWith(snap, leaves); len(only) > 0 && fate == api.VolumesKept {
 		return nil, api.VolumesLost(only)
 	}
 	if fate == api.VolumesAbandoned {

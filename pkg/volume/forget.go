@@ -10,6 +10,9 @@ import (
 // removed, down, paused or drained. If there are none, it abandons all copies that no task uses.
 func PlanForget(snap *api.Snapshot, volume string) ([]api.Change, *api.ForgetVolumeResponse, error) {
 	r := Read(snap)
+	if m := r.mirrors[volume]; m != nil && m.Current && IsReady(snap, m.Second.Node) && !InDoubt(snap, m) {
+		return nil, nil, api.Errorf(api.CodeConflict, "volume %s has a current copy on %s: `orch volume move %[1]s --node %[2]s` goes on there", volume, m.Second.Hostname)
+	}
 	v := r.edit(volume)
 	for _, id := range r.Listed(volume) { // no task has used these copies, so their Used is 0
 		v.put(Copy{VolumeCopy: api.VolumeCopy{Node: id, Hostname: snap.Nodes[id].Hostname, Slot: 1, Reported: true}})
@@ -48,9 +51,9 @@ func PlanForget(snap *api.Snapshot, volume string) ([]api.Change, *api.ForgetVol
 		}
 	}
 	res.Forgotten, res.Left = slices.Compact(res.Forgotten), slices.Compact(res.Left) // copies are sorted by node
-	r.giveUp(v, func(id api.NodeID) bool { return slices.Contains(away, id) })
+	ended := r.giveUp(v, func(id api.NodeID) bool { return slices.Contains(away, id) })
 	v.Copies = slices.DeleteFunc(v.Copies, func(c Copy) bool { return c.Used == 0 && c.Slot != 0 })
-	return r.changes(), res, nil
+	return append(ended, r.changes()...), res, nil
 }
 
 // usersOf returns the name of a task that uses the volume, by node.

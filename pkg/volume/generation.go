@@ -18,7 +18,7 @@ func (r *Records) followStamps() {
 		for i := range v.Copies {
 			c := &v.Copies[i]
 			n := r.snap.Nodes[c.Node]
-			if n == nil || n.Info.Stamps == nil || c.Abandoned || c.Generation.Number == 0 {
+			if n == nil || n.Info.Stamps == nil || c.Abandoned || c.Generation.Number == 0 || r.IsMirrored(v.Name) {
 				continue
 			}
 			switch stamp, has := n.Info.Stamps[v.Name]; {
@@ -82,7 +82,7 @@ type Dispute struct {
 func (r *Records) Dispute(name string, slot int) (dispute *Dispute) {
 	v := r.Get(name)
 	c := v.Current(slot)
-	if slot == 0 || c == nil || c.Generation.Number == 0 {
+	if slot == 0 || c == nil || c.Generation.Number == 0 || r.IsMirrored(name) {
 		return nil
 	}
 	latest := max(v.latest(slot), c.Joined)
@@ -136,7 +136,7 @@ func (r *Records) MissingStamps() map[api.NodeID]map[string]api.VolumeStamp {
 func (r *Records) stampsOf(v *Volume) map[api.NodeID]api.VolumeStamp {
 	stamps := map[api.NodeID]api.VolumeStamp{}
 	for _, c := range v.Copies {
-		if c.Generation.Number == 0 && !c.Abandoned || r.Dispute(v.Name, c.Slot) != nil {
+		if c.Generation.Number == 0 && !c.Abandoned || r.Dispute(v.Name, c.Slot) != nil || r.mirrors[v.Name] != nil {
 			return nil
 		}
 		if c.Abandoned && slices.ContainsFunc(v.Copies, func(o Copy) bool { return o.Node == c.Node && !o.Abandoned }) {

@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -14,12 +15,26 @@ type Home struct {
 	Nodes    []api.NodeID
 	Removed  string // the hostname of a removed node with the data
 	Disputed bool   // see Dispute
+	Follows  bool   // the data is mirrored, and leaves a node that the task must leave
 }
 
 // Home returns where a replica's task must run for a volume. It returns nil if the slot has no data yet.
 // placed are the other tasks with the volume that have a node. A task that has not started yet has no copy, but
 // the tasks that will share its data must follow it.
 func (r *Records) Home(name string, t *api.Task, placed []*api.Task) *Home {
+	switch m := r.mirrors[name]; {
+	case m == nil:
+		return r.plainHome(name, t, placed)
+	case r.snap.Nodes[m.Primary.Node] != nil:
+		return &Home{Nodes: []api.NodeID{m.Primary.Node}, Follows: m.Made}
+	case m.Made:
+		return &Home{Removed: m.Primary.Hostname}
+	}
+	able := slices.DeleteFunc(api.SortedKeys(r.snap.Nodes), func(id api.NodeID) bool { return !r.snap.Nodes[id].Info.MayMirror() })
+	return cmp.Or(r.plainHome(name, t, placed), &Home{Nodes: able})
+}
+
+func (r *Records) plainHome(name string, t *api.Task, placed []*api.Task) *Home {
 	if r.Dispute(name, t.Slot) != nil {
 		return &Home{Disputed: true}
 	}

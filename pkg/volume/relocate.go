@@ -11,8 +11,13 @@ import (
 // abandons the slots' copies on all other nodes, unless another service has its own data there.
 func PlanRelocate(snap *api.Snapshot, t *api.Transfer, now time.Time) []api.Change {
 	r := Read(snap)
+	var ended []api.Change
 	for i := range t.Volumes {
 		moved, v := &t.Volumes[i], r.edit(t.Volumes[i].Name)
+		if moved.Mirrored {
+			continue
+		}
+		ended = append(ended, r.restartMirror(v.Name)...)
 		content := r.nextContent(v, moved, t.To, now)
 		for _, slot := range moved.Slots {
 			var services []api.ServiceID
@@ -32,7 +37,7 @@ func PlanRelocate(snap *api.Snapshot, t *api.Transfer, now time.Time) []api.Chan
 			v.put(Copy{VolumeCopy: r.usedNow(snap.Nodes[t.To], slot), Services: services, Content: content})
 		}
 	}
-	return r.changes()
+	return append(ended, r.changes()...)
 }
 
 // BeganDuring reports whether a task has started anew on the copy while a transfer ran: its source has lost the data.
@@ -102,6 +107,9 @@ func PlanHomes(snap *api.Snapshot, homes []api.VolumeHome) ([]api.Change, error)
 		if n == nil || h.Volume == "" || h.Slot < 1 {
 			return nil, api.Errorf(api.CodeInvalid, "volume %q of slot %d on node %s: give a volume, a slot from 1, and a node of the cluster", h.Volume, h.Slot, h.Node)
 		}
+		if r.mirrors[h.Volume] != nil {
+			return nil, api.Errorf(api.CodeConflict, "volume %s is mirrored: make it plain first, with `orch volume unmirror %[1]s`", h.Volume)
+		}
 		v := r.edit(h.Volume)
 		r.abandon(v, func(c *Copy) bool { return c.Slot == h.Slot })
 		v.put(Copy{VolumeCopy: r.usedNow(n, h.Slot)})
@@ -115,7 +123,7 @@ func PlanShun(snap *api.Snapshot, t *api.Transfer) []api.Change {
 	r := Read(snap)
 	for _, left := range t.Volumes {
 		for _, slot := range left.Slots {
-			if v := r.edit(left.Name); slot != 0 && v.find(t.To, slot) == nil {
+			if v := r.edit(left.Name); slot != 0 && v.find(t.To, slot) == nil && !left.Mirrored {
 				v.put(Copy{VolumeCopy: api.VolumeCopy{Node: t.To, Hostname: t.ToName, Slot: slot, Used: snap.Index, Abandoned: true}})
 			}
 		}

@@ -100,7 +100,7 @@ func (r *Records) obstaclesOf(svc *api.Service, t *api.Transfer, v *api.Transfer
 		case !slices.Contains(names, v.Name):
 			continue
 		case !slices.Contains(v.Slots, slot):
-			if c := r.Get(v.Name).Current(slot); c == nil || c.Node == t.To {
+			if c := r.Get(v.Name).Current(slot); (c == nil || c.Node == t.To) && !v.Mirrored {
 				list = append(list, fmt.Sprintf("replica %d of %s could get the same directory on %s", slot, svc.Spec.Name, t.ToName))
 			}
 			continue

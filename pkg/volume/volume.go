@@ -7,6 +7,7 @@
 //	home.go        where a task has its data
 //	relocate.go    restores and moves; forget.go and departure.go give copies up
 //	policy.go      the one policy of a volume; retention.go says when its backups expire
+//	mirror.go      the record of a mirrored volume; mirror_proposal.go has the changes that nodes ask for
 //	rules.go       what no commit may make worse
 package volume
 
@@ -66,6 +67,7 @@ type Records struct {
 	byName   map[string]*Volume
 	policies map[string]Wish
 	stored   map[string][]*Volume
+	mirrors  map[string]*api.Mirror
 	err      error // of an unreadable record
 
 	// These maps are built at their first use. They have the volumes by name.
@@ -89,6 +91,7 @@ func Read(snap *api.Snapshot) *Records {
 	} else {
 		r.readCluster()
 	}
+	r.followMirrors()
 	r.followTasks()
 	r.followPolicies()
 	if !migrated {

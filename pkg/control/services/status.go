@@ -88,7 +88,8 @@ func serviceStatus(snap *api.Snapshot, svc *api.Service, tasks []*api.Task, acke
 		active := t.Desired == api.DesiredRun && !t.Status.State.Terminal()
 		switch {
 		case active:
-			if occupied[t.SlotKey()] || api.ReasonOf(t.Moving) == api.ReasonRestarted || orchestrator.Unfit(svc, snap.Nodes[t.NodeID]) != "" {
+			if occupied[t.SlotKey()] || api.ReasonOf(t.Moving) == api.ReasonRestarted || orchestrator.Unfit(svc, snap.Nodes[t.NodeID]) != "" ||
+				snap.HoldOn(t, snap.Nodes[t.NodeID]) != "" {
 				leaving++
 			}
 			occupied[t.SlotKey()] = true

@@ -116,7 +116,7 @@ func (c *catalog) wayOn(one *volumeCopy, now time.Time) (why, do string) {
 // withoutBackup returns the volumes of the lost copies that have no backup.
 func (c *catalog) withoutBackup(copies []*volumeCopy) (names []string) {
 	for _, one := range copies {
-		if one.state == api.CopyLost && c.lastBackup(one) == nil {
+		if one.state == api.CopyLost && c.lastBackup(one) == nil && !canSwitch(c.snap, c.records.Mirror(one.volume)) {
 			names = append(names, one.volume)
 		}
 	}

@@ -26,7 +26,7 @@ func (s *server) listVolumes(ctx context.Context, req *api.VolumesRequest) (*api
 		}
 		for _, a := range feature.AskNodes(ctx, s.Manager, api.CallVolumeSizes, find.ReadyNodes(c.snap, has), names, 2*feature.CheckTimeout).Nodes {
 			for i, e := range entries {
-				if a.Answer == nil || e.Node != a.Hostname || e.State == api.CopyLost {
+				if a.Answer == nil || e.Node != a.Hostname || e.State == api.CopyLost || e.State == api.CopyMirror || e.State == api.CopyJoining {
 					continue
 				}
 				if size, known := a.Answer.Bytes[e.Name]; known {
@@ -70,7 +70,7 @@ func (c *catalog) entries(names []string, now time.Time) ([]api.VolumeEntry, err
 				_, why, _ := c.problemOf(s, now)
 				e.Problem = cmp.Or(why, e.Problem)
 			}
-			entries = append(entries, e)
+			entries = append(entries, c.withMirror(e)...)
 		}
 	}
 	return entries, nil

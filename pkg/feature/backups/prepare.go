@@ -120,6 +120,9 @@ func (p *preparation) findCopies() error {
 		if err := p.checkPlain(name); err != nil {
 			return err
 		}
+		if m := p.records.Mirror(name); m != nil && m.Ending != "" {
+			return api.Errorf(api.CodeConflict, "volume %s is being deleted or made plain: wait a moment, and try again", name)
+		}
 		one, err := p.currentCopy(name)
 		if err != nil {
 			return err
@@ -243,9 +246,9 @@ func (p *preparation) addOthers() error {
 		v, err := p.add(one)
 		switch {
 		case err != nil:
-		case p.req.Kind == api.TransferUse && p.req.Content == "" && p.on(one.volume, p.to.ID) != nil:
+		case p.req.Kind == api.TransferUse && p.req.Content == "" && p.on(one.volume, p.to.ID) != nil && !p.records.IsMirrored(v.Name):
 			err = p.useOld(v)
-		case p.req.Kind == api.TransferRestore && v.Lost:
+		case p.req.Kind == api.TransferRestore && v.Lost && !canSwitch(p.snap, p.records.Mirror(v.Name)):
 			if err = p.restore(v, one); api.CodeOf(err) == api.CodeNotFound {
 				err = api.Errorf(api.CodeDataLoss, "the same tasks need the volume %s, which is on the lost node %s and has no backup that fits: "+
 					"bring that node back, or give the volume up with `orch volume forget %s`, so that it starts empty", one.volume, one.hostname, one.volume)
@@ -261,6 +264,10 @@ func (p *preparation) addOthers() error {
 }
 
 func (p *preparation) move(v *api.TransferVolume) error {
+	if canSwitch(p.snap, p.records.Mirror(v.Name)) {
+		v.Mirrored, v.Staged, v.Kept = true, "", ""
+		return nil
+	}
 	if v.Lost {
 		return api.Errorf(api.CodeConflict, "volume %s is on node %s, which is not available: bring the node back, or go on from a backup with `orch volume restore %s`", v.Name, v.FromName, v.Name)
 	}
@@ -282,6 +289,9 @@ func (p *preparation) useOld(v *api.TransferVolume) error {
 
 func (p *preparation) restore(v *api.TransferVolume, one *volumeCopy) error {
 	chosen, err := p.chooseBackup(one)
+	if err == nil {
+		err = p.checkFits(v.Name, chosen)
+	}
 	if err != nil {
 		return err
 	}

@@ -57,7 +57,7 @@ func (c *catalog) problemOf(s *copyStatus, now time.Time) (code api.ProblemCode,
 		last = "its last backup is " + age(s.Last, now) + " old"
 	}
 	switch {
-	case s.state == api.CopyLost && c.records.Transfer(s.volume) != nil, s.idle, c.dispute(s.volumeCopy) != nil:
+	case s.state == api.CopyLost && c.records.Transfer(s.volume) != nil, s.idle, c.dispute(s.volumeCopy) != nil, s.state == api.CopyLost && canSwitch(c.snap, c.records.Mirror(s.volume)):
 		return "", "", ""
 	case s.state == api.CopyLost:
 		why, do = c.wayOn(s.volumeCopy, now)
@@ -96,7 +96,7 @@ func explain(snap *api.Snapshot, now time.Time, why *api.Why) {
 			} else if c.dispute(one) != nil {
 				what, do := c.settleDispute(one)
 				why.Reasons = append(why.Reasons, fmt.Sprintf("volume %s: %s. To go on, %s", name, what, do))
-			} else if one.state == api.CopyLost && (c.lastBackup(one) != nil || c.newerOldCopy(one, nil) != nil) {
+			} else if one.state == api.CopyLost && !canSwitch(snap, c.records.Mirror(name)) && (c.lastBackup(one) != nil || c.newerOldCopy(one, nil) != nil) {
 				what, do := c.wayOn(one, now)
 				why.Reasons = append(why.Reasons, fmt.Sprintf("volume %s: %s. To go on, %s", name, what, do))
 			}

@@ -38,6 +38,11 @@ func (s *server) removeVolume(ctx context.Context, req *api.RemoveVolumeRequest)
 		if err := c.checkRemovable(one, req.Node == ""); err != nil { // in a repeated call, a service may use the copy by now
 			return nil, err
 		}
+		if m := c.records.Mirror(req.Volume); m != nil && m.Primary.Node == one.node {
+			if err := s.EndMirror(ctx, req.Volume, api.MirrorDelete); err != nil {
+				return nil, err
+			}
+		}
 		if err := s.deleteCopy(ctx, one); err != nil {
 			return nil, api.Errorf(api.CodeConflict, "remove volume %s: %v", req.Volume, err)
 		}
@@ -73,7 +78,9 @@ func (c *catalog) removable(req *api.RemoveVolumeRequest, backups int) ([]*volum
 		}
 	}
 	copies := c.where(name, func(o *volumeCopy) bool { return node == nil || o.node == node.ID })
-	switch t := c.records.Transfer(name); {
+	switch t, m := c.records.Transfer(name), c.records.Mirror(name); {
+	case node != nil && m != nil && m.Second.Node == node.ID && len(copies) == 0:
+		return nil, api.Errorf(api.CodeConflict, "node %s has the second copy of the mirror %s: drain the node to move it, or make the volume plain with `orch volume unmirror %[2]s`", node.Hostname, name)
 	case req.Backups && node != nil:
 		return nil, api.Errorf(api.CodeInvalid, "backups belong to the volume, not to a node's copy: give --backups or --node")
 	case len(copies) > 0, backups > 0 && req.Backups:

@@ -12,6 +12,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/backup"
 	"github.com/orch-dev/orch/pkg/restic"
+	"github.com/orch-dev/orch/pkg/volume"
 )
 
 const (
@@ -55,7 +56,11 @@ func essenceOf(snap *api.Snapshot) essence {
 	access := map[string]api.StoreAccess{}
 	for key, r := range snap.Records {
 		switch r.Kind {
-		case statusRecords.Name, transferRecords.Name, api.BlockKind, "notification timers", "calls":
+		case statusRecords.Name, transferRecords.Name, api.BlockKind, volume.StatusRecords.Name, "notification timers", "calls":
+		case api.Mirrors.Name: // after a restore, the copies themselves say which is the newest
+			if m, err := api.Mirrors.Get(snap, r.ID); err == nil {
+				versions[fmt.Sprint(key, m.ID, m.Made, m.MirrorSpec)] = 0
+			}
 		case storeRecords.Name:
 			if st, err := storeRecords.Get(snap, r.ID); err == nil {
 				access[r.ID] = st.Access

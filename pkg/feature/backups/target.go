@@ -72,7 +72,10 @@ func (c *catalog) bestNode(group []*volumeCopy, leave bool, now time.Time) (*api
 		}
 	}
 	has := func(n *api.Node) int {
-		return len(slices.DeleteFunc(slices.Clone(group), func(o *volumeCopy) bool { return o.node != n.ID }))
+		return len(slices.DeleteFunc(slices.Clone(group), func(o *volumeCopy) bool {
+			m := c.records.Mirror(o.volume)
+			return o.node != n.ID && (m == nil || !m.Current || m.Second.Node != n.ID)
+		}))
 	}
 	var suitable []*api.Node
 	var reasons []string
@@ -109,6 +112,11 @@ func (c *catalog) refusals(group []*volumeCopy, now time.Time) map[api.NodeID]st
 		}
 	}
 	for _, one := range group {
+		for _, n := range c.snap.Nodes {
+			if c.records.Mirror(one.volume) != nil && !n.Info.MayMirror() {
+				refused[n.ID] = cmp.Or(refused[n.ID], "cannot keep mirrored volumes")
+			}
+		}
 		for _, o := range c.where(one.volume, func(o *volumeCopy) bool { return o.node != one.node && o.current() }) {
 			refused[o.node] = cmp.Or(refused[o.node], "has its own copy of "+one.volume)
 		}
@@ -154,7 +162,7 @@ func (c *catalog) checkAgain(t *api.Transfer, now time.Time) error {
 		if one := c.on(v.Name, v.From); one != nil && v.From != t.To {
 			group = append(group, one)
 		}
-		if there := c.on(v.Name, t.To); v.From != t.To && there != nil && there.current() && len(there.slots) > 0 {
+		if there := c.on(v.Name, t.To); v.From != t.To && there != nil && there.current() && len(there.slots) > 0 && !v.Mirrored {
 			return fmt.Errorf("node %s has got its own copy of %s meanwhile", t.ToName, v.Name)
 		}
 	}

@@ -190,6 +190,9 @@ func (r *runner) fill(ctx context.Context) error {
 			}
 		}
 	}
+	if err := r.awaitMirrors(ctx); err != nil {
+		return err
+	}
 	if err := r.copyMoved(ctx, false); err != nil {
 		return err
 	}
@@ -255,6 +258,9 @@ func (r *runner) copyVolume(ctx context.Context, v *api.TransferVolume, final bo
 
 // install has the target put the scratch volumes' content in place.
 func (r *runner) install(ctx context.Context) error {
+	if err := r.awaitMirrors(ctx); err != nil {
+		return err
+	}
 	c, req := newCatalog(r.Replica.Snapshot()), &api.InstallRequest{}
 	for _, v := range r.t.Volumes {
 		if v.Staged == "" {

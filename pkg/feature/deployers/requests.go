@@ -49,6 +49,11 @@ func (j *judge) composeFile(req *api.DeployRequest) {
 	for _, name := range req.ExternalVolumes {
 		j.volume(name)
 	}
+	for _, m := range req.Mirrors {
+		if j.volume(m.Volume); !j.mayName(m.Volume) && j.othersMount(m.Volume) {
+			j.refuse("mirror the volume %s, which another stack uses", m.Volume)
+		}
+	}
 }
 
 // requested judges a spec that the user has sent.

@@ -75,7 +75,7 @@ func narrow(req *api.DeployRequest, name string) {
 		return !slices.ContainsFunc(spec.Task.Files, func(ref api.FileRef) bool { return ref.Class == f.Class && ref.Name == f.Name })
 	})
 	req.ExternalVolumes, req.CreatePaths = slices.DeleteFunc(req.ExternalVolumes, unmounted), slices.DeleteFunc(req.CreatePaths, unmounted)
-	req.Disabled = nil
+	req.Disabled, req.Mirrors = nil, nil
 }
 
 // buildsFor returns the builds that a service needs, in their order. Its image may be built by another

@@ -19,7 +19,7 @@ file.`,
 		newListCommand(c), newInspectCommand(c), newRemoveCommand(c),
 		newBackupCommand(c), newBackupsCommand(c), newVerifyCommand(c), newExpireCommand(c),
 		newRestoreCommand(c), newMoveCommand(c), newUseCommand(c), newCancelCommand(c),
-		newForgetCommand(c),
+		newForgetCommand(c), newUnmirrorCommand(c),
 		newStoreCommand(c),
 	)
 }

@@ -22,7 +22,7 @@ func describe(out io.Writer, t *api.Transfer) {
 		case b != nil:
 			fmt.Fprintf(out, "%s: restore on %s from backup %s of %s (%s; %s, %s). Writes since then are not in it.\n",
 				v.Name, t.ToName, humanize.ShortID(b.ID), timeOf(b), ago(b.At), contentOf(b), backupSize(b))
-		case t.Kind == api.TransferMove || v.Moved:
+		case t.Kind == api.TransferMove || v.Moved || v.Mirrored:
 			fmt.Fprintf(out, "%s: move%s to %s.\n", v.Name, prefixed(" from ", v.FromName), t.ToName)
 		case v.Staged != "":
 			fmt.Fprintf(out, "%s: use the content of %s on %s. Writes since that was put aside are not in it.\n", v.Name, v.Staged, t.ToName)
@@ -54,7 +54,7 @@ func summarize(out io.Writer, t *api.Transfer) {
 			fmt.Fprintf(out, "  Its previous content on %[1]s is in the volume %[3]s.\n    return to it:  orch volume use %[2]s --content %[3]s\n    delete it:     orch volume rm %[3]s\n",
 				t.ToName, v.Name, v.Kept)
 		}
-		if v.From != "" && v.From != t.To {
+		if v.From != "" && v.From != t.To && !v.Mirrored {
 			later := ""
 			if v.Lost {
 				later = " If that node comes back:"

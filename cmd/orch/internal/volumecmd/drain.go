@@ -45,7 +45,7 @@ func PlanEvacuation(cmd *cobra.Command, c *cli.Daemon, nodes []string) (*Evacuat
 	var refused error
 	for _, v := range volumes.Volumes {
 		at := slices.IndexFunc(e.leaving, func(n api.NodeEntry) bool { return n.Hostname == v.Node })
-		if at < 0 || v.State == api.CopyShared || done.has(&v) {
+		if at < 0 || v.State == api.CopyShared || v.Mirror != "" || done.has(&v) {
 			continue
 		}
 		if why := whyStays(&v, services.Services); why != "" {

@@ -55,7 +55,7 @@ var volumeFilters = []filter.Key[api.VolumeEntry]{
 	filter.OneOf("node", func(v *api.VolumeEntry) string { return v.Node }),
 	{Name: "service", Matches: func(v *api.VolumeEntry, service string) bool { return slices.Contains(v.UsedBy, service) }},
 	filter.OneOf("state", func(v *api.VolumeEntry) string { return string(v.State) },
-		string(api.CopyCurrent), string(api.CopyLost), string(api.CopyOld), string(api.CopyShared), string(api.CopyNone)),
+		string(api.CopyCurrent), string(api.CopyLost), string(api.CopyOld), string(api.CopyShared), string(api.CopyNone), string(api.CopyMirror), string(api.CopyJoining)),
 	filter.OneOf("dangling", func(v *api.VolumeEntry) string {
 		return strconv.FormatBool(len(v.UsedBy) == 0 || v.State == api.CopyOld)
 	}, "true", "false"),
@@ -87,7 +87,7 @@ func ago(then time.Time) string {
 var stateNotes = map[api.CopyState]string{api.CopyLost: "lost", api.CopyOld: "old copy", api.CopyShared: "shared", api.CopyNone: "only backups"}
 
 func noteOn(v *api.VolumeEntry) string {
-	notes := []string{stateNotes[v.State], v.Transfer, overview.OneLine(v.Problem)}
+	notes := []string{stateNotes[v.State], v.Mirror, v.Transfer, overview.OneLine(v.Problem)}
 	return strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")
 }
 
@@ -126,6 +126,7 @@ func prettyVolume(v *api.VolumeEntry) inspect.Page {
 	p := inspect.NewPage("", v.Name)
 	p.Add(0, "Node", v.Node)
 	p.Add(0, "State", string(v.State))
+	p.Add(0, "Mirror", v.Mirror)
 	p.Add(0, "Size", sizeOf(v))
 	p.Add(0, "Used by", strings.Join(v.UsedBy, ", "))
 	p.Add(0, "In progress", v.Transfer)

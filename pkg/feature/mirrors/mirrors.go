@@ -1,0 +1,61 @@
+// Package mirrors is the feature that keeps a volume on two nodes. pkg/mirror has the data path, and pkg/volume the
+// changes that nodes may make to a mirror's record. docs/maintainers/mirror-rules.md has the rules.
+//
+//	deploy.go, preflight.go   a deploy asks for a mirror
+//	plan.go, group.go         the leader chooses the nodes; doubt.go after a recovery of the cluster
+//	keeper.go                 each node follows the records, as primary.go or second.go
+//	plain.go                  from a plain volume to a mirror, and back
+//	problems.go               what users see
+package mirrors
+
+import (
+	"context"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/feature"
+	"github.com/orch-dev/orch/pkg/rpc"
+	"github.com/orch-dev/orch/pkg/volume"
+)
+
+// CallPropose asks the leader to change a mirror's record.
+var CallPropose = api.UnaryCall[volume.Proposal, volume.Verdict]{Path: api.ProposeMirrorPath}
+
+// New returns the feature of a node.
+func New(k *Keeper) feature.Feature {
+	return feature.Feature{
+		Name: "mirrors", Check: checkDeploy, Preflight: preflight, Plan: Plan, Problems: problems, Explain: explain, Gauges: gauges,
+		ServeManager: func(mux *rpc.Mux, m *feature.Manager) {
+			rpc.Serve(mux, CallPropose, func(ctx context.Context, p *volume.Proposal) (*volume.Verdict, error) { return propose(ctx, m, p) })
+			rpc.Serve(mux, api.CallUnmirror, func(ctx context.Context, req *api.VolumeRequest) (*api.Empty, error) {
+				return &api.Empty{}, unmirror(ctx, m, req.Volume)
+			})
+		},
+		ServeNode: func(mux *rpc.Mux) { rpc.Serve(mux, callRoom, k.room) },
+		RunNode:   k.Run,
+	}
+}
+
+// propose needs no receipt: a proposal that is repeated changes nothing, or is refused for its epoch.
+func propose(ctx context.Context, m *feature.Manager, p *volume.Proposal) (*volume.Verdict, error) {
+	if err := feature.OwnCall(ctx, p.Node); err != nil {
+		return nil, err
+	}
+	verdict := &volume.Verdict{}
+	index, err := m.Replica.CommitPlan(ctx, func(snap *api.Snapshot) (changes []api.Change, err error) {
+		*verdict, changes, err = Judge(snap, p, m.Timestamp())
+		return changes, err
+	})
+	if err == nil && verdict.Refusal == "" && p.Kind != volume.Report {
+		m.Log.Info("mirror changed", "volume", p.Volume, "node", p.Node, "step", p.Kind, "epoch", verdict.Mirror.Epoch, "why", p.Why)
+	}
+	verdict.Version.Index = index
+	return verdict, err
+}
+
+// unmirror answers `orch volume unmirror`.
+func unmirror(ctx context.Context, m *feature.Manager, name string) error {
+	if err := checkRoomToUnfold(ctx, m, name); err != nil {
+		return err
+	}
+	return m.EndMirror(ctx, name, api.MirrorUnfold)
+}

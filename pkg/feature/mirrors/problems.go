@@ -1,0 +1,151 @@
+package mirrors
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/feature"
+	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/volume"
+)
+
+const (
+	fillingPercent = 85
+	// differenceMemory is how long a difference between the copies stays a problem.
+	differenceMemory = 24 * time.Hour
+)
+
+func problems(snap *api.Snapshot, now time.Time) (found []api.Problem) {
+	if len(api.Mirrors.Encoded(snap)) == 0 {
+		return nil
+	}
+	if _, err := api.Mirrors.All(snap); err != nil {
+		return []api.Problem{{Kind: api.KindCluster, Name: "mirrors", Code: api.ProblemUnreadable, Why: err.Error(), Do: "upgrade all managers to the same version of orch"}}
+	}
+	for _, g := range newPlanner(snap).groups() {
+		for _, m := range g.members {
+			if code, why, do := g.problemOf(m, now); code != "" {
+				found = append(found, api.Problem{Kind: api.KindVolume, Name: m.Volume, Code: code, Why: why, Do: do})
+			}
+		}
+	}
+	return found
+}
+
+// problemOf returns a mirror's worst problem, and what to do. The code is empty if all is well.
+func (g *group) problemOf(m *api.Mirror, now time.Time) (code api.ProblemCode, why, do string) {
+	if why, do := g.whyDown(m); why != "" {
+		return api.ProblemMirrorDown, why, do
+	}
+	status := volume.StatusOf(g.snap, m)
+	switch {
+	case !m.Made || m.Order == api.MirrorDrop:
+	case status.Total > 0 && status.Used*100 >= status.Total*fillingPercent:
+		return api.ProblemVolumeFilling, fmt.Sprintf("it is %d%% full: %s of %s", status.Used*100/status.Total, overview.Bytes(status.Used), overview.Bytes(status.Total)),
+			"raise x-orch.size in the compose file and deploy, or delete files"
+	case now.Sub(status.Differed) < differenceMemory:
+		return api.ProblemMirrorDiffered, "a comparison has found different data in its two copies; orch has taken those of the primary for both",
+			"check the disks of both nodes, and the data with its program's own tools; restore a backup if it is damaged"
+	case !m.Current:
+		why, do = g.whySingle(m, status)
+		return api.ProblemMirrorSingle, "its only current copy is on " + m.Primary.Hostname + ": " + why, do
+	}
+	return "", "", ""
+}
+
+// whyDown says why a mirror serves no task, and what to do.
+func (g *group) whyDown(m *api.Mirror) (why, do string) {
+	const wayOn = "go on from a backup with `orch volume restore %s`, or start empty with `orch volume forget %[1]s`"
+	fault, plain := m.Faults[m.Primary.Node].Why, ""
+	if name, at := g.plainVolume(); at != "" {
+		plain = name
+	}
+	switch silent := unheard(g.snap, m); {
+	case g.records.Transfer(m.Volume) != nil:
+	case volume.InDoubt(g.snap, m) && len(silent) > 0:
+		return "the cluster was recovered or restored, and " + overview.Enumerate(silent, "or") + " may have its newest copy",
+			"bring these nodes back. If they are gone for good, orch goes on with the newest copy that is left after `orch node rm --await-volumes " + strings.Join(silent, " ") + "`"
+	case volume.InDoubt(g.snap, m):
+		return "the cluster was recovered or restored, and no node has its newest copy", fmt.Sprintf("join the machine with that copy, or "+wayOn, m.Volume)
+	case fault != "" && !m.Made:
+		return "it cannot be made on " + m.Primary.Hostname + ": " + fault, "fix that, and orch tries again. Or go on with a plain volume: `orch volume unmirror " + m.Volume + "`"
+	case fault != "" && m.Current:
+		return "it cannot be mounted on " + m.Primary.Hostname + ": " + fault, "bring " + m.Second.Hostname + " back, which has a current copy"
+	case fault != "":
+		return "it cannot be mounted on " + m.Primary.Hostname + ": " + fault, fmt.Sprintf("fix that, and orch tries again. Or "+wayOn, m.Volume)
+	case !m.Made || volume.IsReady(g.snap, m.Primary.Node):
+	case m.Current && volume.IsReady(g.snap, m.Second.Node) && plain != "":
+		return fmt.Sprintf("node %s is down, and its tasks also need the plain volume %s there", m.Primary.Hostname, plain),
+			fmt.Sprintf("bring the node back, or go on with the current copy on %s after `orch volume restore %s` or `orch volume forget %[2]s`", m.Second.Hostname, plain)
+	case m.Current && volume.IsReady(g.snap, m.Second.Node):
+		return fmt.Sprintf("node %s is down, and %s cannot run its tasks, or lacks a current copy of another of their volumes", m.Primary.Hostname, m.Second.Hostname),
+			"bring the node back, or see `orch why " + m.Second.Hostname + "`"
+	default:
+		return "node " + m.Primary.Hostname + " is down, and no other node with a current copy is ready", fmt.Sprintf("bring the node back, or "+wayOn, m.Volume)
+	}
+	return "", ""
+}
+
+// whySingle says how far the second copy is, and what to do.
+func (g *group) whySingle(m *api.Mirror, status volume.MirrorStatus) (why, do string) {
+	switch fault := m.Faults[m.Second.Node].Why; {
+	case m.Next == "":
+		_, reasons := g.suitable()
+		return "no node can take the second" + reasons, "bring a node back, or add one; orch then fills the copy by itself"
+	case fault != "" && status.Filled == 0:
+		return "the second could not be filled on " + m.Second.Hostname + ": " + fault, "fix that, or add a node; orch tries again by itself"
+	}
+	return fmt.Sprintf("the second is being filled on %s (%d%%)", g.snap.Nodes[m.Next].Hostname, status.Filled), "wait, and keep " + m.Primary.Hostname + " running until then"
+}
+
+// explain adds the state of the mirrors of a service, a task or a node.
+func explain(snap *api.Snapshot, now time.Time, why *api.Why) {
+	if len(api.Mirrors.Encoded(snap)) == 0 {
+		return
+	}
+	service := api.ServiceID(why.ID)
+	if t := snap.Tasks[api.TaskID(why.ID)]; t != nil {
+		service = t.ServiceID
+	}
+	for _, g := range newPlanner(snap).groups() {
+		for _, m := range g.members {
+			if why.ID != string(m.Primary.Node) && why.ID != string(m.Second.Node) && !slices.Contains(g.users[m.Volume], snap.Services[service]) {
+				continue
+			}
+			text := fmt.Sprintf("volume %s is mirrored: its primary is on %s, and a current copy on %s", m.Volume, m.Primary.Hostname, m.Second.Hostname)
+			if code, what, do := g.problemOf(m, now); code != "" {
+				text = fmt.Sprintf("volume %s is mirrored, and %s. To go on, %s", m.Volume, what, do)
+			} else if !m.Made {
+				text = "volume " + m.Volume + " is mirrored, and its first copy is being made"
+			}
+			why.Reasons = append(why.Reasons, text)
+		}
+	}
+}
+
+func gauges(snap *api.Snapshot, _ time.Time) (list []feature.Gauge, _ error) {
+	all, err := api.Mirrors.All(snap)
+	for _, m := range api.Sorted(all) {
+		if !m.Made {
+			continue
+		}
+		status, labels := volume.StatusOf(snap, m), map[string]string{"volume": m.Volume}
+		filled := float64(status.Filled) / 100
+		if m.Current {
+			filled = 1
+		}
+		for _, g := range []feature.Gauge{
+			{Name: "mirror_current_copies", Value: float64(1 + count(m.Current)), Help: "Copies of the mirrored volume that have every acknowledged write."},
+			{Name: "mirror_filled_ratio", Value: filled, Help: "How far the second copy is filled; 1 while it is current."},
+			{Name: "mirror_used_bytes", Value: float64(status.Used), Help: "Used bytes of the mirrored volume's file system, to one percent of its size."},
+			{Name: "mirror_size_bytes", Value: float64(status.Total), Help: "Size of the mirrored volume's file system."},
+		} {
+			g.Labels = labels
+			list = append(list, g)
+		}
+	}
+	return list, err
+}

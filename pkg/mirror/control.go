@@ -1,0 +1,214 @@
+package mirror
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/orch-dev/orch/pkg/wait"
+)
+
+// The files in a process's run directory. The daemon of a later version must understand them, and the messages
+// below: fields may be added, but none may change.
+const (
+	configFile    = "process.json"
+	controlSocket = "control"
+	pidLock       = "pid"   // the process has a POSIX lock on it, which tells its ID
+	groupLock     = "lock"  // locked until the process and all its programs have ended
+	faultFile     = "fault" // says why the copy cannot be used
+	deviceFile    = "disk"  // nbdfuse's file
+	openDir       = "open"  // see Volume.Open
+)
+
+// Config says what a process does.
+type Config struct {
+	Epoch uint64
+	// MountPoint is empty for the second copy. The primary begins alone.
+	MountPoint string
+	SelfFlush  bool
+	Patience
+}
+
+// State is the state of a process.
+type State string
+
+const (
+	Starting State = "starting"
+	Alone    State = "alone"    // writes go to the local copy only; also the state of the second copy's process
+	Filling  State = "filling"  // the same, while a join copies the image
+	Mirrored State = "mirrored" // the second copy is filled, and flushes wait for it
+	Broken   State = "broken"   // the link has ended; writes may wait for GoAlone
+)
+
+// Status is the response to each request.
+type Status struct {
+	State       State
+	Epoch       uint64
+	Why         string // the link has broken
+	WasFilled   bool   // before it broke
+	Stopping    bool
+	Filled      int   // percent
+	Used, Total int64 // bytes of the file system
+	Refusal     string
+}
+
+// Purpose tells the two connections of a join apart.
+type Purpose string
+
+const (
+	Fill Purpose = "fill" // carries the image
+	Leg  Purpose = "leg"  // carries the writes from then on
+)
+
+// request has at most one of Alone, Link and Stop. A link's socket comes with it.
+type request struct {
+	Epoch uint64
+	Alone bool
+	Link  Purpose
+	Key   []byte
+	Stop  bool
+}
+
+// ErrNoProcess means that the volume has no process, or one that has not answered for a minute.
+var ErrNoProcess = errors.New("the mirror's process has ended")
+
+// Status asks the process.
+func (v *Volume) Status() (Status, error) { return v.call(request{}, nil) }
+
+// GoAlone ends the primary's link, and releases the writes that wait for it.
+func (v *Volume) GoAlone(epoch uint64) error {
+	_, err := v.call(request{Epoch: epoch, Alone: true}, nil)
+	return err
+}
+
+// Link gives the process one of the two connections of a join. Both ends need the same secret key. A process takes
+// each purpose once in an epoch: a link never connects again.
+func (v *Volume) Link(epoch uint64, purpose Purpose, socket *os.File, key []byte) error {
+	_, err := v.call(request{Epoch: epoch, Link: purpose, Key: key}, socket)
+	return err
+}
+
+// Stop has the primary unmount the volume. The process ends when all data is flushed, or no write finishes any more.
+func (v *Volume) Stop() error {
+	_, err := v.call(request{Stop: true}, nil)
+	return err
+}
+
+func (v *Volume) call(req request, socket *os.File) (status Status, _ error) {
+	conn, err := net.DialUnix("unixpacket", nil, &net.UnixAddr{Name: filepath.Join(v.run, controlSocket)})
+	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ECONNREFUSED) {
+		return status, ErrNoProcess
+	} else if err != nil {
+		return status, err
+	}
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(time.Minute))
+	data, err := json.Marshal(req)
+	var rights []byte
+	if socket != nil {
+		rights = unix.UnixRights(int(socket.Fd()))
+	}
+	if err == nil {
+		_, _, err = conn.WriteMsgUnix(data, rights, nil)
+	}
+	data = make([]byte, maxMessage)
+	var n int
+	if err == nil {
+		n, err = conn.Read(data)
+	}
+	if err != nil {
+		return status, fmt.Errorf("%w: %w", ErrNoProcess, err)
+	}
+	if err := json.Unmarshal(data[:n], &status); err != nil || status.Refusal == "" {
+		return status, err
+	}
+	return status, errors.New(status.Refusal)
+}
+
+// Fault says why the last process could not use the copy; "" if it has ended for another reason. Clear forgets it.
+func (v *Volume) Fault() string {
+	why, _ := os.ReadFile(filepath.Join(v.run, faultFile))
+	return string(why)
+}
+
+// Start starts the process after a Clear, and returns when it answers.
+func (v *Volume) Start(ctx context.Context, cfg Config) error {
+	cfg.Patience = v.host.Patience
+	data, err := json.Marshal(cfg)
+	err = errors.Join(err, os.MkdirAll(v.run, 0o700), os.WriteFile(filepath.Join(v.run, configFile), data, 0o600), os.Symlink(v.image(), filepath.Join(v.run, imageName)))
+	if err != nil {
+		return err
+	}
+	args := append(slices.Clone(v.host.Command), v.run)
+	if v.host.Systemd {
+		args = append([]string{"systemd-run", "--quiet", "--collect", "--unit", fmt.Sprintf("orch-mirror-%s-%d", filepath.Base(v.run), cfg.Epoch),
+			"--description", "orch: mirrored volume " + v.Name, "--setenv", "PATH=" + os.Getenv("PATH"), "--property", "KillMode=mixed",
+			"--property", "After=network-online.target", "--property", "Before=docker.service orch.service", "--property", "RequiresMountsFor=" + v.dir,
+			"--property", "MemorySwapMax=0", "--property", "CPUWeight=1000", "--property", "TasksMax=infinity"}, args...)
+	}
+	cmd := exec.Command(args[0], args[1:]...)
+	cmd.Dir, cmd.Stderr, cmd.SysProcAttr = "/", os.Stderr, &syscall.SysProcAttr{Setsid: true}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	go func() {
+		if cmd.Wait() != nil || !v.host.Systemd {
+			cancel()
+		}
+	}()
+	if !wait.Poll(ctx, quickly, func() bool { _, err = v.Status(); return err == nil || v.Fault() != "" }) || err != nil {
+		return fmt.Errorf("start the process of mirror %s: %w %s", v.Name, err, v.Fault())
+	}
+	return nil
+}
+
+// Clear kills the volume's process, and removes its mounts. When Clear has returned, nothing writes to the copy.
+// Programs that still have the volume open get errors.
+func (v *Volume) Clear(ctx context.Context) error {
+	if f, err := os.Open(filepath.Join(v.run, pidLock)); err == nil {
+		lock := unix.Flock_t{Type: unix.F_WRLCK}
+		if unix.FcntlFlock(f.Fd(), unix.F_GETLK, &lock) == nil && lock.Type != unix.F_UNLCK && lock.Pid > 0 {
+			_ = unix.Kill(int(lock.Pid), unix.SIGKILL) // its programs end with it
+		}
+		f.Close()
+	}
+	if err := awaitUnlocked(ctx, filepath.Join(v.run, groupLock)); err != nil {
+		return err
+	}
+	mounts := []string{filepath.Join(v.run, deviceFile), filepath.Join(v.run, openDir)}
+	if cfg, err := readConfig(v.run); err == nil && cfg.MountPoint != "" {
+		mounts = append(mounts, cfg.MountPoint)
+	}
+	for _, dir := range mounts {
+		if err := unix.Unmount(dir, unix.MNT_DETACH); err != nil && !errors.Is(err, unix.EINVAL) && !errors.Is(err, unix.ENOENT) {
+			return fmt.Errorf("unmount %s: %w", dir, err)
+		}
+	}
+	return errors.Join(awaitUnlocked(ctx, v.image()), os.RemoveAll(v.run))
+}
+
+// Idle reports whether Clear has nothing to do.
+func (v *Volume) Idle() bool {
+	_, err := os.Stat(v.run)
+	return err != nil
+}
+
+func readConfig(dir string) (cfg Config, _ error) {
+	data, err := os.ReadFile(filepath.Join(dir, configFile))
+	if err == nil {
+		err = json.Unmarshal(data, &cfg)
+	}
+	return cfg, err
+}

@@ -1,0 +1,87 @@
+// Package mirror runs the data path of mirrored volumes, which is QEMU's block layer:
+//
+//	XFS - loop - nbdfuse - qemu-storage-daemon: quorum -+- local image
+//	                                                    +- relay -+- TLS - the second's process - daemon - image
+//	                                                              +- sink, while the second copy is stale
+//
+// Each copy that is in use has a process of orch, which outlives the daemon (process.go). The daemon steers it
+// through a Volume. This package decides nothing: docs/maintainers/mirror-rules.md says who may call what, and when.
+package mirror
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// Host is a machine's part of all mirrors.
+type Host struct {
+	StateDir, RunDir string
+	// Command calls Run with its last argument, which is added here.
+	Command []string
+	// Systemd: each process gets a unit, which a shutdown stops after the tasks and before the network.
+	Systemd bool
+	Patience
+}
+
+// Patience says when a link to the second copy is broken.
+type Patience struct {
+	Silence time.Duration // the other machine does not answer
+	Stall   time.Duration // it answers, but finishes no request
+}
+
+// DefaultPatience keeps a commit's wait for a lost machine under 8 s, and bears a busy disk.
+var DefaultPatience = Patience{Silence: 5 * time.Second, Stall: 30 * time.Second}
+
+// Volume is a machine's copy of a mirrored volume, with its process. Only one goroutine at a time may change it.
+type Volume struct {
+	Name     string
+	host     *Host
+	dir, run string
+}
+
+// Volume returns a volume, whether or not the machine has a copy.
+func (h *Host) Volume(name string) *Volume {
+	sum := sha256.Sum256([]byte(name)) // the path of a socket must be short
+	return &Volume{Name: name, host: h, dir: filepath.Join(h.StateDir, name), run: filepath.Join(h.RunDir, fmt.Sprintf("%x", sum[:8]))}
+}
+
+// Names returns the volumes that have a copy here. Those that were retired have a name with RetiredMark.
+func (h *Host) Names() (names []string) {
+	entries, _ := os.ReadDir(h.StateDir) // missing until the first mirror
+	for _, e := range entries {
+		if e.IsDir() {
+			names = append(names, e.Name())
+		}
+	}
+	return names
+}
+
+// Lacks names what this machine lacks for mirrors, or returns "".
+func Lacks() string {
+	var lacks []string
+	var name unix.Utsname
+	var major, minor int
+	_ = unix.Uname(&name)
+	// With full memory, older kernels stop writing to a loop device on FUSE: see docs/maintainers/mirror-engine.md.
+	if _, err := fmt.Sscanf(unix.ByteSliceToString(name.Release[:]), "%d.%d", &major, &minor); err != nil || major < 6 || major == 6 && minor < 1 {
+		lacks = append(lacks, "Linux 6.1 or newer")
+	}
+	for _, program := range []string{storageDaemon, "nbdfuse", "mkfs.xfs"} {
+		if _, err := exec.LookPath(program); err != nil {
+			lacks = append(lacks, program)
+		}
+	}
+	for _, device := range []string{"/dev/fuse", loopControl} {
+		if _, err := os.Stat(device); err != nil {
+			lacks = append(lacks, device)
+		}
+	}
+	return strings.Join(lacks, ", ")
+}

@@ -1,0 +1,160 @@
+package mirror
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+// A copy is a directory with two files: an image of an XFS file system, and a note.
+const (
+	imageName = "disk.img"
+	noteName  = "copy.json"
+	// noteSize is a sector. The note is overwritten in place, which is atomic, and works on a full disk.
+	noteSize = 512
+	// RetiredMark separates a volume's name from the time at which its copy was retired.
+	RetiredMark = "@"
+)
+
+func (v *Volume) image() string { return filepath.Join(v.dir, imageName) }
+
+// Note returns the copy's note. It is zero if there is no copy.
+func (v *Volume) Note() (note api.MirrorCopy, _ error) {
+	data, err := os.ReadFile(filepath.Join(v.dir, noteName))
+	if data = bytes.Trim(data, "\x00"); errors.Is(err, fs.ErrNotExist) || err == nil && len(data) == 0 { // a crash in the first SetNote
+		return note, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(data, &note)
+	}
+	if err != nil {
+		return note, fmt.Errorf("read the note of %s: %w", v.dir, err)
+	}
+	return note, nil
+}
+
+// SetNote writes the note to disk.
+func (v *Volume) SetNote(note api.MirrorCopy) error {
+	data, err := json.Marshal(note)
+	if err == nil {
+		err = os.MkdirAll(v.dir, 0o700)
+	}
+	if err != nil {
+		return err
+	}
+	return v.edit(noteName, func(f *os.File) error {
+		_, err := fmt.Fprintf(f, "%-*s\n", noteSize-1, data)
+		return err
+	})
+}
+
+// edit changes or creates one of the copy's files, and flushes it with its name.
+func (v *Volume) edit(name string, change func(*os.File) error) error {
+	path := filepath.Join(v.dir, name)
+	_, missing := os.Stat(path)
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(change(f), f.Sync(), f.Close()); err != nil || missing == nil {
+		return err
+	}
+	return errors.Join(syncDir(v.dir), syncDir(v.host.StateDir), syncDir(filepath.Dir(v.host.StateDir)))
+}
+
+func syncDir(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	return errors.Join(dir.Sync(), dir.Close())
+}
+
+// Size returns the size of the image; 0 if there is none.
+func (v *Volume) Size() int64 {
+	info, err := os.Stat(v.image())
+	if err != nil {
+		return 0
+	}
+	return info.Size()
+}
+
+// Reserve gives the image a size, and allocates all its blocks. So a full disk does not stop the volume.
+// If the disk has no room, the image keeps its size.
+func (v *Volume) Reserve(size int64) error {
+	before := v.Size()
+	return v.edit(imageName, func(f *os.File) error {
+		if err := unix.Fallocate(int(f.Fd()), 0, 0, size); err != nil {
+			return errors.Join(fmt.Errorf("reserve %d MiB for %s: %w", size>>20, f.Name(), err), f.Truncate(before))
+		}
+		return f.Truncate(size)
+	})
+}
+
+// Format replaces the image by an empty file system.
+func (v *Volume) Format(ctx context.Context, size int64) error {
+	if err := errors.Join(os.RemoveAll(v.image()), v.Reserve(size)); err != nil {
+		return err
+	}
+	// Every node must be able to mount the image, so it gets no feature from after Linux 6.1. Older versions of mkfs
+	// neither know nor use such features. Without reflinks, backups make no clones inside the mirror.
+	var failure error
+	for _, newer := range [][]string{{"-m", "metadir=0", "-i", "exchange=0", "-n", "parent=0"}, {"-i", "exchange=0", "-n", "parent=0"}, nil} {
+		args := append([]string{"-q", "-f", "-K", "-s", fmt.Sprint("size=", blockSize), "-m", "reflink=0,rmapbt=0", v.image()}, newer...)
+		out, err := exec.CommandContext(ctx, "mkfs.xfs", args...).CombinedOutput()
+		if err == nil {
+			return v.Reserve(size)
+		}
+		failure = fmt.Errorf("mkfs.xfs %s: %s (%w)", v.image(), bytes.TrimSpace(out), err)
+	}
+	return failure
+}
+
+// Check fails unless the disk returns the start of a file system.
+func (v *Volume) Check() error {
+	return v.scan(func(read reader) error {
+		start, err := read(0)
+		if err == nil && !bytes.HasPrefix(start, []byte("XFSB")) {
+			err = fmt.Errorf("%s is not an image of XFS", v.image())
+		}
+		return err
+	})
+}
+
+// Open mounts the image alone, while no process has it, and calls use with its top directory.
+func (v *Volume) Open(ctx context.Context, use func(dir string) error) error {
+	dir := filepath.Join(v.run, openDir)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	device, err := attachLoop(v.image())
+	if err != nil {
+		return err
+	}
+	if err = errors.Join(mountXFS(device.Name(), dir, 0), device.Close()); err == nil {
+		err = errors.Join(use(dir), unix.Unmount(dir, unix.MNT_DETACH))
+	}
+	return errors.Join(err, awaitUnlocked(ctx, v.image()))
+}
+
+// Retire renames the copy, whose process must have ended. So its volume can get another one.
+func (v *Volume) Retire(now time.Time) (*Volume, error) {
+	retired := v.host.Volume(v.Name + RetiredMark + now.UTC().Format("20060102-150405"))
+	return retired, errors.Join(os.Rename(v.dir, retired.dir), syncDir(v.host.StateDir))
+}
+
+// Remove deletes the copy, whose process must have ended.
+func (v *Volume) Remove() error {
+	return errors.Join(os.RemoveAll(filepath.Join(v.dir, noteName)), os.RemoveAll(v.dir))
+}

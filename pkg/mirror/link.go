@@ -1,0 +1,101 @@
+package mirror
+
+import (
+	"context"
+	"crypto/ed25519"
+	"crypto/rand"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"net"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/orch-dev/orch/pkg/wait"
+)
+
+// link is a connection between the processes of two copies. Their daemons have opened it with the nodes'
+// certificates, and have agreed on a key. So a link needs neither a daemon nor a valid certificate later.
+type link struct {
+	*tls.Conn
+	stall time.Duration
+}
+
+func newLink(socket net.Conn, secret []byte, patience Patience, isPrimary bool) (*link, error) {
+	if len(secret) != ed25519.SeedSize {
+		return nil, errors.New("the link has no key")
+	}
+	if err := limitSilence(socket, patience.Silence); err != nil {
+		return nil, err
+	}
+	key := ed25519.NewKeyFromSeed(secret)
+	certificate, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{}, &x509.Certificate{}, key.Public(), key)
+	config := &tls.Config{
+		MinVersion: tls.VersionTLS13, Certificates: []tls.Certificate{{Certificate: [][]byte{certificate}, PrivateKey: key}},
+		ClientAuth: tls.RequireAnyClientCert, SessionTicketsDisabled: true, DynamicRecordSizingDisabled: true,
+		InsecureSkipVerify: true, //nolint:gosec // each end proves that it has the key
+		VerifyConnection: func(state tls.ConnectionState) error {
+			if !key.Public().(ed25519.PublicKey).Equal(state.PeerCertificates[0].PublicKey) {
+				return errors.New("the other end has another key")
+			}
+			return nil
+		},
+	}
+	if isPrimary {
+		return &link{tls.Client(socket, config), patience.Stall}, err
+	}
+	return &link{tls.Server(socket, config), patience.Stall}, err
+}
+
+// limitSilence has the kernel end a connection whose other machine does not answer, also while it is idle.
+func limitSilence(socket net.Conn, silence time.Duration) error {
+	tcp, is := socket.(*net.TCPConn)
+	if !is {
+		return errors.New("the link is no TCP connection")
+	}
+	raw, err := tcp.SyscallConn()
+	if err != nil {
+		return err
+	}
+	var setErr error
+	err = raw.Control(func(fd uintptr) {
+		setErr = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(silence.Milliseconds()))
+	})
+	return errors.Join(err, setErr, tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second}))
+}
+
+// Close does not wait for the other end, as TLS would.
+func (l *link) Close() error { return l.NetConn().Close() }
+
+// carry is the primary's end. It passes QEMU's requests and the replies, until the first failure or stall.
+func (l *link) carry(ctx context.Context, qemu net.Conn) error {
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	context.AfterFunc(ctx, func() { l.Close() })
+	open := &openRequests{}
+	open.add(1) // the greeting
+	go wait.Poll(ctx, l.stall/8, func() bool {
+		if open.waited() > l.stall {
+			end(fmt.Errorf("no write has finished there for %v", l.stall))
+		}
+		return false
+	})
+	if _, err := l.Write([]byte{0}); err != nil { // QEMU's server gives up on a client that comes late
+		qemu.Close()
+		return fmt.Errorf("the link has ended: %w", err)
+	}
+	return fmt.Errorf("the link has ended: %w", splice(ctx, qemu, l, open.copyRequests, open.copyReplies))
+}
+
+// serve is the second's end. It passes everything to the daemon at a socket.
+func (l *link) serve(ctx context.Context, socket string) {
+	defer l.Close()
+	if _, err := l.Read(make([]byte, 1)); err != nil {
+		return
+	}
+	if daemon, err := net.Dial("unix", socket); err == nil {
+		_ = splice(ctx, l, daemon, copyBytes, copyBytes)
+	}
+}

@@ -1,0 +1,102 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/orch-dev/orch/pkg/wait"
+)
+
+const (
+	loopControl = "/dev/loop-control"
+	blockSize   = 4096
+	// quickly separates two looks at something that a start or a failover waits for.
+	quickly = 5 * time.Millisecond
+)
+
+// attachLoop returns a loop device for a file. The kernel removes the device when it is neither open nor mounted.
+// Until then the file is locked.
+func attachLoop(path string) (*os.File, error) {
+	file, err := os.OpenFile(path, os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	control, err := os.OpenFile(loopControl, os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer control.Close()
+	if _, err := file.Stat(); err != nil { // FUSE learns the size from this
+		return nil, err
+	}
+	if err := unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
+		return nil, fmt.Errorf("lock %s: %w", path, err)
+	}
+	config := &unix.LoopConfig{Fd: uint32(file.Fd()), Size: blockSize, Info: unix.LoopInfo64{Flags: unix.LO_FLAGS_AUTOCLEAR | unix.LO_FLAGS_DIRECT_IO}}
+	for {
+		number, err := unix.IoctlRetInt(int(control.Fd()), unix.LOOP_CTL_GET_FREE)
+		if err != nil {
+			return nil, fmt.Errorf("find a loop device: %w", err)
+		}
+		device, err := os.OpenFile(fmt.Sprint("/dev/loop", number), os.O_RDWR, 0)
+		if err == nil {
+			if err = unix.IoctlLoopConfigure(int(device.Fd()), config); err == nil {
+				return device, nil
+			}
+			device.Close()
+		}
+		if !errors.Is(err, unix.EBUSY) && !errors.Is(err, unix.ENXIO) { // else another program has taken it
+			return nil, fmt.Errorf("attach %s to a loop device: %w", path, err)
+		}
+	}
+}
+
+// mountXFS mounts a device. An earlier mount of the same file system may be dead, but not yet gone.
+func mountXFS(device, dir string, flags uintptr) error {
+	if err := unix.Mount(device, dir, "xfs", flags|unix.MS_NOATIME, "nouuid"); err != nil {
+		return fmt.Errorf("mount the file system at %s: %w", dir, err)
+	}
+	return nil
+}
+
+// boundWrites keeps a device's requests small and its dirty pages few. A flush waits behind them, and so do the writers
+// of other disks. The settings outlive a loop device's file, so the caller undoes them.
+func boundWrites(device string) (undo func()) {
+	old := map[string][]byte{}
+	for name, value := range map[string]string{"queue/max_sectors_kb": "256", "bdi/max_ratio": "5", "bdi/strict_limit": "1"} {
+		path := filepath.Join("/sys/block", filepath.Base(device), name)
+		if was, err := os.ReadFile(path); err == nil && os.WriteFile(path, []byte(value), 0) == nil { // Linux 6.1 has no strict_limit
+			old[path] = was
+		}
+	}
+	return func() {
+		for path, was := range old {
+			_ = os.WriteFile(path, was, 0)
+		}
+	}
+}
+
+// awaitUnlocked waits until no process and no loop device has a file's lock.
+func awaitUnlocked(ctx context.Context, path string) error {
+	file, err := os.Open(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer file.Close()
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	if !wait.Poll(ctx, quickly, func() bool { return unix.Flock(int(file.Fd()), unix.LOCK_SH|unix.LOCK_NB) == nil }) {
+		return fmt.Errorf("%s is still in use: %w", path, ctx.Err())
+	}
+	return unix.Flock(int(file.Fd()), unix.LOCK_UN) // a child between fork and exec may share the descriptor
+}

@@ -1,0 +1,198 @@
+package mirror
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"runtime"
+	"sync"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/orch-dev/orch/pkg/wait"
+)
+
+const maxMessage = 8 << 10
+
+// process is what the primary's process and the second's have in common. It works in its run directory.
+type process struct {
+	Config
+	lock  *os.File
+	end   context.CancelCauseFunc
+	pids  []int
+	links map[Purpose]*link // of the epoch
+
+	mu     sync.Mutex // for links and status
+	status Status
+}
+
+// fault is an error after which the copy should not be used if there is another.
+type fault struct{ error }
+
+// Run is the program of a copy's process. When ctx ends, it unmounts the volume, and ends too.
+func Run(ctx context.Context, dir string) error {
+	runtime.LockOSThread() // the programs are killed when the thread ends that has started them
+	if err := errors.Join(protect(), os.Chdir(dir)); err != nil {
+		return err
+	}
+	cfg, err := readConfig(".")
+	if err != nil {
+		return err
+	}
+	p := &process{Config: cfg, links: map[Purpose]*link{}, status: Status{State: Starting, Epoch: cfg.Epoch}}
+	pid, err := p.takeLocks()
+	if err != nil {
+		return fmt.Errorf("lock %s: %w", dir, err)
+	}
+	defer runtime.KeepAlive(pid)
+	life, end := context.WithCancelCause(context.WithoutCancel(ctx))
+	defer end(nil)
+	p.end = end
+	if cfg.MountPoint == "" {
+		err = p.runSecond(ctx, life)
+	} else {
+		err = (&primary{process: p}).run(ctx, life)
+	}
+	if errors.As(err, new(fault)) {
+		err = errors.Join(err, os.WriteFile(faultFile, []byte(err.Error()), 0o600))
+	}
+	return err
+}
+
+func (p *process) takeLocks() (pid *os.File, err error) {
+	if p.lock, err = os.Create(groupLock); err != nil {
+		return nil, err
+	}
+	if pid, err = os.Create(pidLock); err != nil {
+		return nil, err
+	}
+	return pid, errors.Join(unix.FcntlFlock(pid.Fd(), unix.F_SETLK, &unix.Flock_t{Type: unix.F_WRLCK}), unix.Flock(int(p.lock.Fd()), unix.LOCK_EX|unix.LOCK_NB))
+}
+
+// start starts a program, and waits until it has written a file. The process ends when the program does.
+func (p *process) start(life context.Context, ready, program string, args ...string) error {
+	cmd := exec.Command(program, args...)
+	cmd.Stderr, cmd.ExtraFiles, cmd.SysProcAttr = os.Stderr, []*os.File{p.lock}, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	p.pids = append(p.pids, cmd.Process.Pid)
+	go func() {
+		_ = cmd.Wait()
+		p.end(fmt.Errorf("%s has ended (%v); the daemon's log has its messages", program, cmd.ProcessState))
+	}()
+	if !wait.Poll(life, quickly, func() bool { return unix.Access(ready, unix.F_OK) == nil }) {
+		return context.Cause(life)
+	}
+	return nil
+}
+
+// serve answers the daemon in the background. handle is called with p.mu held.
+func (p *process) serve(handle func(req *request, socket net.Conn) error) error {
+	listener, err := net.ListenUnix("unixpacket", &net.UnixAddr{Name: controlSocket})
+	if err != nil {
+		return err
+	}
+	go func() {
+		for {
+			conn, err := listener.AcceptUnix()
+			if err != nil {
+				p.end(err)
+				return
+			}
+			go p.answer(conn, handle)
+		}
+	}()
+	return nil
+}
+
+func (p *process) answer(conn *net.UnixConn, handle func(*request, net.Conn) error) {
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(time.Minute))
+	req, socket, err := receive(conn)
+	p.mu.Lock()
+	if err == nil {
+		err = handle(req, socket)
+	}
+	status := p.status
+	p.mu.Unlock()
+	if err != nil {
+		status.Refusal = err.Error()
+		if socket != nil {
+			socket.Close()
+		}
+	}
+	data, _ := json.Marshal(status)
+	_, _ = conn.Write(data) // the daemon may be gone
+}
+
+func receive(conn *net.UnixConn) (req *request, socket net.Conn, _ error) {
+	data, rights := make([]byte, maxMessage), make([]byte, unix.CmsgSpace(4))
+	n, rightsLen, _, _, err := conn.ReadMsgUnix(data, rights)
+	if err != nil {
+		return nil, nil, err
+	}
+	if messages, _ := unix.ParseSocketControlMessage(rights[:rightsLen]); len(messages) == 1 {
+		if fds, _ := unix.ParseUnixRights(&messages[0]); len(fds) == 1 {
+			file := os.NewFile(uintptr(fds[0]), "link")
+			socket, err = net.FileConn(file)
+			file.Close()
+		}
+	}
+	req = &request{}
+	return req, socket, errors.Join(err, json.Unmarshal(data[:n], req))
+}
+
+// addLink takes a connection of the epoch's join. The caller holds p.mu.
+func (p *process) addLink(req *request, socket net.Conn, isPrimary bool) (l *link, err error) {
+	if socket == nil || req.Epoch != p.status.Epoch || p.links[req.Link] != nil || req.Link != Fill && req.Link != Leg {
+		return nil, fmt.Errorf("a link of epoch %d has come too late", req.Epoch)
+	}
+	if l, err = newLink(socket, req.Key, p.Patience, isPrimary); err == nil {
+		p.links[req.Link] = l
+	}
+	return l, err
+}
+
+// runSecond lets the primary write to the copy, until the link ends.
+func (p *process) runSecond(ctx, life context.Context) error {
+	if err := p.startDaemon(life, "copy", imageNode); err != nil {
+		return err
+	}
+	lockMemory(p.pids)
+	p.status.State = Alone
+	unlinked := time.AfterFunc(time.Minute, func() { p.end(errors.New("the primary has not connected")) })
+	err := p.serve(func(req *request, socket net.Conn) error {
+		if req.Link == "" {
+			return nil
+		}
+		l, err := p.addLink(req, socket, false)
+		if err == nil {
+			go func() {
+				if req.Link == Leg {
+					unlinked.Stop()
+					defer p.end(nil) // the primary knows why
+				}
+				l.serve(life, "copy")
+			}()
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	select {
+	case <-ctx.Done():
+	case <-life.Done():
+	}
+	if err := context.Cause(life); !errors.Is(err, context.Canceled) {
+		return err
+	}
+	return nil
+}

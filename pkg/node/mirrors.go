@@ -1,0 +1,54 @@
+package node
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/docker"
+	"github.com/orch-dev/orch/pkg/feature/mirrors"
+	"github.com/orch-dev/orch/pkg/mirror"
+	"github.com/orch-dev/orch/pkg/rpc"
+	"github.com/orch-dev/orch/pkg/volume"
+)
+
+// RunMirror runs the data path of one copy of a mirrored volume. It runs in a process of its own, which outlives the daemon.
+func RunMirror(ctx context.Context, dir string) error { return mirror.Run(ctx, dir) }
+
+func (c *Config) mirrorHost() *mirror.Host {
+	host := &mirror.Host{
+		StateDir: filepath.Join(c.StateDir, "mirrors"), RunDir: filepath.Join(c.RunDir, "mirrors"),
+		Command: []string{"/proc/self/exe", "run-mirror"}, Patience: mirror.DefaultPatience,
+	}
+	// systemd sets the variable for its services. The nodes of a lab have namespaces that a unit would leave.
+	if program, err := os.Executable(); err == nil && os.Getenv("INVOCATION_ID") != "" && os.Getenv("ORCH_LAB") == "" {
+		host.Systemd, host.Command[0] = true, program
+	}
+	return host
+}
+
+func (m *member) newMirrorKeeper() *mirrors.Keeper {
+	return mirrors.NewKeeper(mirrors.Config{
+		Node: m.self.Node, Host: m.mirrorHost(), Engine: m.engine, Log: m.log.With("part", "mirrors"),
+		View: m.view, ViewChanged: func() <-chan struct{} { return m.agent.ViewChanged() },
+		Propose: func(ctx context.Context, p *volume.Proposal) (*volume.Verdict, error) {
+			return rpc.Do(ctx, m.managers.Reporting(), mirrors.CallPropose, p)
+		},
+		Dial: func(ctx context.Context, to *api.Node) (rpc.MirrorConn, error) { return rpc.DialMirror(ctx, m.sec, to) },
+	})
+}
+
+// mirroredEngine starts a task only when its mirrored volumes are mounted.
+type mirroredEngine struct {
+	*docker.Engine
+	mirrors *mirrors.Keeper
+}
+
+func (e mirroredEngine) StartTask(ctx context.Context, t *api.Task) error {
+	return e.mirrors.Start(ctx, t, e.Engine.StartTask)
+}
+
+func (e mirroredEngine) RestartTask(ctx context.Context, t *api.Task) error {
+	return e.mirrors.Start(ctx, t, e.Engine.RestartTask)
+}
