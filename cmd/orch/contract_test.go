@@ -71,6 +71,7 @@ var dutiful = map[string]struct {
 	"volume move":               {plans | waits, "db_data --node n2"},
 	"volume use":                {plans | waits | asks, "db_data --node n2"},
 	"volume store rm":           {plans | asks, "offsite"},
+	"volume unmirror":           {waits | asks, "db_data"},
 	"image prune":               {plans, ""},
 	"secret rm":                 {asks, "key"},
 	"config rm":                 {asks, "site"},
@@ -106,7 +107,7 @@ var exempt = map[string]string{
 		volume cancel, volume forget, volume store create, volume store update, secret create, config create, init, join, join-token,
 		node activate, cluster certify-admin, cluster backup, cluster backup-key, unlock, unlock-key, user add, user renew, user update,
 		notify add, notify test, context create, context use, context update, context rm, context docker, man`,
-	"it runs for as long as the user wants": `exec, cp, port-forward, net capture, ui, daemon, http serve, guard, guard-pause, hold-socket`,
+	"it runs for as long as the user wants": `exec, cp, port-forward, net capture, ui, daemon, http serve, guard, guard-pause, hold-socket, run-mirror`,
 	"a lab is made to be broken":            `lab up, lab exec, lab kill, lab start, lab cut, lab heal, lab down`,
 }
 
@@ -351,6 +352,7 @@ func TestEveryWaitTimesOut(t *testing.T) {
 		for _, path := range []string{
 			api.CallWatchStack.Path, api.CallTasks.Path, api.CallClusterSettings.Path, api.CallAuthority.Path, api.CallLeave.Path, api.CallBackUpVolume.Path,
 			api.CallVerifyBackup.Path, api.CallAddAddress.Path, api.CallMoveAddress.Path, api.CallRetryCertificate.Path, api.CallAttach.Path,
+			api.CallUnmirror.Path,
 		} {
 			f.answers.Store(path, never{})
 		}

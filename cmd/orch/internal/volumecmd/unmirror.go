@@ -12,9 +12,10 @@ func newUnmirrorCommand(c *cli.Daemon) *cobra.Command {
 		_, err := cli.Call(cmd, c, api.CallUnmirror, &api.VolumeRequest{Volume: volume})
 		return "Volume " + volume + " is plain. Remove copies from its compose file, or the next deploy mirrors it again.", err
 	})
-	cmd.Long = `Turn mirrored volumes into plain ones. A volume's tasks stop while its primary's node copies the files
-into a plain volume, and then start there. Both copies of the mirror are deleted, so the volume no
-longer survives the loss of that node.`
+	cmd.Long = `Turn mirrored volumes into plain ones. A volume's tasks stop while its primary's node copies the
+files into a plain volume, and then start there. Both copies of the mirror are deleted, so the
+volume no longer survives the loss of that node. The command asks first on a terminal. After
+Ctrl-C or --timeout, the cluster continues.`
 	cmd.Example = `  orch volume unmirror blog_dbdata`
-	return cmd
+	return cli.AskFirst(cli.WithTimeout(cmd), "Stop the tasks of {}, and go on with one plain copy?")
 }
