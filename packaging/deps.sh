@@ -55,6 +55,13 @@ package_of() {
 	restic)         names="restic restic restic" ;;
 	rsync)          names="rsync rsync rsync" ;;
 	mkfs.xfs)       names="xfsprogs xfsprogs xfsprogs" ;;
+	nbdfuse)        names="libnbd-bin nbdfuse libnbd" ;;
+	qemu-storage-daemon)
+		names="qemu-utils qemu-img qemu-img"
+		if grep -qsE '^(VERSION|UBUNTU)_CODENAME=(focal|bullseye|jammy|bookworm)$' /etc/os-release; then
+			names="qemu-system-common qemu-img qemu-img"
+		fi
+		;;
 	mkfs.btrfs)     names="btrfs-progs btrfs-progs btrfs-progs" ;;
 	debootstrap)    names="debootstrap debootstrap debootstrap" ;;
 	systemd-nspawn) names="systemd-container systemd-container systemd" ;;
@@ -141,6 +148,14 @@ need_postgresql() {
 		echo 'create_main_cluster = false' >/etc/postgresql-common/createcluster.d/orch-tests.conf
 	fi
 	need postgresql
+}
+
+# The engine of mirrored volumes, which need Linux 6.1.
+need_mirrors() {
+	case $(uname -r) in
+	[1-5].* | 6.0.*) ;;
+	*) need qemu-storage-daemon nbdfuse mkfs.xfs ;;
+	esac
 }
 
 # axe checks the web page's accessibility. No distribution has a package of it.
@@ -343,7 +358,9 @@ main() {
 	fi
 	need dockerd docker iptables ip nft restic rsync ssh
 	case $1 in
+	engine) (need_mirrors) || say "going on without mirrored volumes" ;;
 	test)
+		need_mirrors
 		need redis-server ethtool mkfs.ext4 docker-compose chromium mkfs.xfs mkfs.btrfs tcpdump
 		need_sshd
 		need_fail2ban
@@ -382,6 +399,7 @@ main() {
 		;;
 	dev) need redis-server ethtool mkfs.ext4 clang llvm-strip bpf/bpf_helpers.h ;;
 	bench)
+		need_mirrors
 		need_contenders
 		need_without_service keepalived
 		need mkfs.ext4 mkfs.xfs mkfs.btrfs

@@ -35,9 +35,12 @@ scripts:
   postremove: packaging/postremove.sh
 
 # Recommended only: an engine may have been installed without a package. Backups need restic, and
-# ssh for SFTP. Moves of volumes need rsync.
+# ssh for SFTP. Moves of volumes need rsync. Mirrored volumes need the suggested packages, and Linux 6.1.
+# qemu-storage-daemon is in qemu-system-common up to Debian 12 and Ubuntu 22.04, and later in qemu-utils.
 overrides:
   deb:
     recommends: [docker.io | docker-ce | moby-engine, restic, rsync, openssh-client]
+    suggests: [qemu-utils, qemu-system-common, libnbd-bin, xfsprogs]
   rpm:
     recommends: [(docker-ce or moby-engine), restic, rsync, openssh-clients]
+    suggests: [qemu-img, nbdfuse, xfsprogs]

@@ -52,7 +52,9 @@ func (r *run) prepare(ctx context.Context, p *plan) error {
 			} else {
 				err = c.host.RunToEnd(ctx, s.script)
 			}
-			if _, failed := errors.AsType[*remote.ScriptError](err); failed {
+			if _, failed := errors.AsType[*remote.ScriptError](err); failed && s.optional {
+				r.progress(c.name, fmt.Sprintf("warning: the setup continues, but failed to %s on %v", s.title, err))
+			} else if failed {
 				return fmt.Errorf("failed to %s on %w", s.title, err)
 			} else if err != nil {
 				return err

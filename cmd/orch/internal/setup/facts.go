@@ -70,7 +70,7 @@ echo uname $(uname -srm)
 (. /etc/os-release && echo distribution $ID $PRETTY_NAME && echo codename ${UBUNTU_CODENAME:-$VERSION_CODENAME})
 [ -d /run/systemd/system ] && echo systemd
 grep -q Y /sys/module/apparmor/parameters/enabled && echo apparmor
-for name in apt-get dnf rpm docker dockerd podman orch restic rsync ssh; do
+for name in apt-get dnf rpm docker dockerd podman orch restic rsync ssh qemu-storage-daemon nbdfuse mkfs.xfs; do
 	path=$(PATH=$PATH:/snap/bin command -v $name) && echo program $name $path
 done
 echo restic $(PATH=/usr/local/bin:$PATH restic version)

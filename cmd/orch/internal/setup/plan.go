@@ -95,6 +95,8 @@ type step struct {
 	title   string
 	script  string
 	install *packages.File
+	// optional: the setup goes on if the script fails.
+	optional bool
 }
 
 // plan decides what to change, or returns all reasons why nothing may be changed.
@@ -164,6 +166,9 @@ func (p *plan) addSoftware(c *change, offered []packages.File) error {
 		c.steps = append(c.steps, step{title: "install " + file.Name, install: file})
 	}
 	c.steps = append(c.steps, step{title: "start orch", script: startScript("orch")})
+	if names := f.mirrorPackages(); len(names) > 0 { // last, because a failure may leave the package manager unusable
+		c.steps = append(c.steps, step{title: "install " + commas(names) + " for mirrored volumes", script: f.installScript(names), optional: true})
+	}
 	if len(p.changes) > 0 && p.changes[0].node != nil {
 		if version := p.changes[0].node.Info.OrchVersion; !file.Holds(version) {
 			p.note("The cluster runs orch %s, and the package has %s: `orch cluster upgrade` brings all nodes to one version.", version, file.Version)

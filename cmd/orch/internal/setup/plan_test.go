@@ -20,6 +20,9 @@ const withEngine = `engine Docker version 26.1.5+dfsg1, build 411e817
 engine-runs inactive
 program restic /usr/bin/restic
 program rsync /usr/bin/rsync
+program qemu-storage-daemon /usr/bin/qemu-storage-daemon
+program nbdfuse /usr/bin/nbdfuse
+program mkfs.xfs /usr/sbin/mkfs.xfs
 orch orch version 0.3+abc
 `
 
@@ -93,6 +96,7 @@ func TestPlan(t *testing.T) {
   start the Docker Engine
   install orch.deb
   start orch
+  install qemu-utils, libnbd-bin, xfsprogs for mirrored volumes
   open orch's ports in ufw for 10.0.0.2, 10.0.0.3, 10.0.0.4
   create the cluster, as its first manager
 root@n2 (n2, 10.0.0.2, Docker 26.1.5)

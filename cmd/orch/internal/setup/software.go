@@ -44,6 +44,26 @@ func (f *facts) missingPackages() (install, lacking []string) {
 	return install, lacking
 }
 
+// mirrorPackages returns the packages that the machine lacks for mirrored volumes. A kernel before 6.1 cannot use them.
+func (f *facts) mirrorPackages() (install []string) {
+	qemu := "qemu-utils"
+	if slices.Contains([]string{"focal", "bullseye", "jammy", "bookworm"}, f.Codename) {
+		qemu = "qemu-system-common"
+	}
+	for _, p := range []struct{ program, deb, rpm string }{
+		{"qemu-storage-daemon", qemu, "qemu-img"}, {"nbdfuse", "libnbd-bin", "nbdfuse"}, {"mkfs.xfs", "xfsprogs", "xfsprogs"},
+	} {
+		switch {
+		case f.has(p.program) || older(f.Kernel, 6, 1):
+		case f.has("apt-get"):
+			install = append(install, p.deb)
+		case f.has("dnf"):
+			install = append(install, p.rpm)
+		}
+	}
+	return install
+}
+
 // oldRestic returns the version of the restic that the machine has or gets, if that is too old for backups.
 func (f *facts) oldRestic() string {
 	version := f.Restic

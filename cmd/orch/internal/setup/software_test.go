@@ -22,6 +22,22 @@ func TestPlanNamesAnOldRestic(t *testing.T) {
 	}
 }
 
+func TestMirrorPackages(t *testing.T) {
+	for more, want := range map[string]string{
+		"codename trixie": "qemu-utils libnbd-bin xfsprogs",
+		"codename bookworm\nuname Linux 6.1.0-37-amd64 x86_64": "qemu-system-common libnbd-bin xfsprogs",
+		"codename jammy\nuname Linux 5.15.0-91-generic x86_64": "",
+		"codename noble\nprogram mkfs.xfs /usr/sbin/mkfs.xfs":  "qemu-utils libnbd-bin",
+		"program apt-get\nprogram dnf /usr/bin/dnf":            "qemu-img nbdfuse xfsprogs",
+		"program apt-get": "",
+		withEngine:        "",
+	} {
+		if got := strings.Join(fresh(t, 1, more).facts.mirrorPackages(), " "); got != want {
+			t.Errorf("%s: got %q, want %q", more, got, want)
+		}
+	}
+}
+
 func TestSeparateCLI(t *testing.T) {
 	for record, want := range map[string]string{
 		"Recommends: apparmor, ca-certificates, dbus-user-session, docker-cli, git\n":  "docker-cli\n", // Debian 13
