@@ -68,6 +68,8 @@ func (m *Move) CheckReturn(volumes []api.VolumeEntry) error {
 				case v.Name != c.Volume:
 				case v.Transfer != "":
 					problems = append(problems, fmt.Sprintf("volume %s is being moved or restored: wait, or run `orch volume cancel %[1]s`", v.Name))
+				case v.Mirror != "": // Swarm's tasks could start while the mirror is not mounted, and would not follow it
+					problems = append(problems, fmt.Sprintf("volume %s is mirrored, and Swarm needs a plain volume: first run `orch volume unmirror %[1]s`", v.Name))
 				case c.Slot > 0 && (v.State == api.CopyCurrent || v.State == api.CopyLost) && !slices.ContainsFunc(volumes, c.isCurrent):
 					problems = append(problems, fmt.Sprintf("volume %s is now on %s, and Swarm would use the old copy on %s: first run `orch volume move %[1]s --node %[3]s`", v.Name, v.Node, c.Hostname))
 				}

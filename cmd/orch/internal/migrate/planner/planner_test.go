@@ -316,4 +316,9 @@ func TestReturn(t *testing.T) {
 	if err := move.CheckReturn(volumes); fmt.Sprint(err) != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
+	volumes[0].Mirror, volumes[1].Mirror, volumes[1].State = "primary", "second copy, current", api.CopyMirror
+	const mirrored = "volume v is mirrored, and Swarm needs a plain volume: first run `orch volume unmirror v`"
+	if err := move.CheckReturn(volumes); fmt.Sprint(err) != mirrored {
+		t.Errorf("got %v, want %s", err, mirrored)
+	}
 }
