@@ -139,6 +139,16 @@ func TestAdvice(t *testing.T) {
 	}
 }
 
+func TestVolumeTableShowsMirrors(t *testing.T) {
+	second := api.VolumeEntry{Name: "db", Node: "n2", State: api.CopyJoining, Bytes: -1, Mirror: "second copy, 40% filled"}
+	got, err := execute("volume table", []volumeRow{{second, volumeHealth(&second)}})
+	for _, want := range []string{`<span class="note">second copy, 40% filled</span>`, `<span class="state ` + string(busy) + `">joining</span>`} {
+		if err != nil || !strings.Contains(got, want) {
+			t.Errorf("got %s, %v; want %s", got, err, want)
+		}
+	}
+}
+
 func TestMarks(t *testing.T) {
 	if parts := searchFor("x")(strings.Repeat("x", maxLine)); len(parts) != 2*maxMarks+1 || len(parts[2*maxMarks].Text) != maxLine-maxMarks {
 		t.Errorf("a line has %d parts", len(parts))
