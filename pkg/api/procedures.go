@@ -106,6 +106,9 @@ var (
 // ProposeMirrorPath is the procedure by which a node changes the record of a mirror. pkg/volume has its messages.
 var ProposeMirrorPath = row("/orch.cluster/ProposeMirror", AccessMember, ByLeader, Writes)
 
+// MirrorRoomPath is the procedure that asks a node how much room it has for mirrors. pkg/feature/mirrors has its response.
+var MirrorRoomPath = row("/orch.agent/MirrorRoom", AccessManager, ByNode, Reads)
+
 // CallMayRepeat succeeds if there is a leader, and a write with an unknown outcome can be repeated safely.
 var CallMayRepeat = unary[Empty, Empty]("/orch.cluster/MayRepeat", AccessAnyone, ByLeader, Reads)
 
