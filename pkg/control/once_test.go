@@ -69,6 +69,7 @@ var harmlessTwice = map[string]string{
 	api.CallAddToGroup.Path:       "a member stays a member",
 	api.CallDepart.Path:           "succeeds for a node that has left",
 	api.CallReport.Path:           "a report has a node's whole status",
+	api.ProposeMirrorPath:         "sets the same values, or is refused for its epoch",
 	api.CallImageSources.Path:     "only grants access again",
 	api.CallImageBuilt.Path:       "marks the same image",
 	api.CallPruneImages.Path:      "removes the images that are left",
@@ -96,6 +97,8 @@ func TestRepeatedWrites(t *testing.T) {
 	job := spec("blog_job")
 	job.Mode, job.Replicas, job.Job = api.ModeReplicatedJob, 1, &api.JobSpec{}
 	link := &api.UISecret{}
+	single := spec("single")
+	single.Task.Mounts = []api.Mount{{Type: api.MountVolume, Source: "data", Target: "/data"}}
 	writes := []write{
 		writeOf(api.CallDeploy, &api.DeployRequest{Stack: "blog", Services: []api.ServiceSpec{spec("blog_web"), job}, Resolve: api.ResolveNever}),
 		writeOf(api.CallScale, &api.ScaleRequest{Replicas: map[string]int{"blog_web": 0}}),
@@ -108,7 +111,8 @@ func TestRepeatedWrites(t *testing.T) {
 		writeOf(api.CallStopJob, &api.JobRequest{Job: "blog_job"}),
 		writeOf(api.CallRunTask, &api.RunTaskRequest{Service: "blog_web", Session: api.Session{What: "run"}}),
 		writeOf(api.CallRemoveStacks, &api.RemoveStacksRequest{Stacks: []string{"blog"}}),
-		writeOf(api.CallSetService, &api.SetServiceRequest{Spec: spec("single"), Resolve: api.ResolveNever}),
+		writeOf(api.CallSetService, &api.SetServiceRequest{Spec: single, Resolve: api.ResolveNever}),
+		writeOf(api.CallUnmirror, &api.VolumeRequest{Volume: "data"}),
 		writeOf(api.CallRemoveServices, &api.RemoveServicesRequest{Services: []string{"single"}}),
 		writeOf(api.CallCreateNetwork, &api.CreateNetworkRequest{Spec: api.NetworkSpec{Name: "net"}}),
 		writeOf(api.CallRemoveNetwork, &api.NetworkRequest{Network: "net"}),
@@ -140,6 +144,11 @@ func TestRepeatedWrites(t *testing.T) {
 	for _, w := range writes {
 		if w.path == api.CallUISignIn.Path {
 			link.Secret = must(rpc.DoAtAny(deadline(t), func() *rpc.Client { return g.leader(t).client }, api.CallUILink, &api.UILinkRequest{})).Code
+		}
+		if w.path == api.CallUnmirror.Path { // a mirror that is not made yet ends without its nodes
+			g.commit(t, func(snap *api.Snapshot) []api.Change {
+				return must(api.Mirrors.Put(snap, "data", &api.Mirror{MirrorSpec: api.MirrorSpec{Volume: "data", Size: api.MinMirrorSize}, Cluster: snap.Cluster.Epoch}))
+			})
 		}
 		response := g.repeat(t, w)
 		for _, name := range []string{"key", "unlockKey", "worker", "secret"} {

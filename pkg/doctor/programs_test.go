@@ -33,3 +33,28 @@ func TestPrograms(t *testing.T) {
 		faults(t, findings)
 	}
 }
+
+// A node without the engine of mirrors is at fault only in a cluster that has some.
+func TestEngineOfMirrors(t *testing.T) {
+	for _, c := range []struct {
+		lacks   string
+		mirrors bool
+		want    []string
+	}{
+		{"", true, nil},
+		{"nbdfuse", false, nil},
+		{"Linux 6.1 or newer, nbdfuse", true, []string{"n1 warn: this node cannot keep mirrored volumes: it lacks Linux 6.1 or newer, nbdfuse"}},
+	} {
+		facts := healthy()
+		facts.Programs = &api.ProgramFacts{Restic: "0.18.1", Rsync: true, MirrorLacks: c.lacks, Mirrors: c.mirrors}
+		var got []string
+		for _, f := range Evaluate(&api.Answers[api.NodeFacts]{Nodes: []api.Answer[api.NodeFacts]{{Hostname: "n1", Answer: facts}}}) {
+			if strings.Contains(f.Found, "mirror") && strings.Contains(f.Do, "libnbd-bin") {
+				got = append(got, f.Node+" "+string(f.Level)+": "+f.Found)
+			}
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("got %q, want %q", got, c.want)
+		}
+	}
+}

@@ -29,6 +29,7 @@ var newerKeys = []struct{ key, since, service, rest string }{
 	{key: "x-orch.docker_socket", since: "0.3", service: "volumes: ['/var/run/docker.sock:/s'], x-orch: {docker_socket: cluster}"},
 	{key: "x-orch.writers", since: "0.3", service: "volumes: ['data:/data']", rest: "volumes: {data: {x-orch: {writers: many}}}"},
 	{key: "x-orch.backup", since: "0.3", service: "volumes: ['data:/data']", rest: "volumes: {data: {x-orch: {backup: {to: offsite}}}}"},
+	{key: "x-orch.copies", since: "0.4", service: "volumes: ['data:/data']", rest: "volumes: {data: {x-orch: {copies: 2, size: 1g}}}"},
 	{key: "reach", since: "0.4", service: "x-orch: {reach: []}"},
 	{key: "limit", since: "0.4", service: "ports: ['81:80'], x-orch: {limit: {connections: 1/s}}"},
 	{key: "rate", since: "0.4", service: "x-orch: {http: {host: a.test, port: 80, rate: 1/s}}"},
@@ -110,7 +111,7 @@ func (c *cluster) takesOlderCommandLine(t *testing.T, commit string) {
 			return tooOld != nil && strings.Contains(tooOld.Error(), k.key)
 		})
 		warned := bytes.Count(out, []byte("warning")) > bytes.Count(plain, []byte("warning"))
-		ignored := commit != released.Last && slices.Contains([]string{"x-orch.writers", "x-orch.backup", "port's `allow`"}, k.key)
+		ignored := commit != released.Last && slices.Contains([]string{"x-orch.writers", "x-orch.backup", "x-orch.copies", "port's `allow`"}, k.key)
 		if dropped := !stored && !warned; dropped != ignored {
 			t.Errorf("%s was dropped without a word: %v, want %v\n%s", k.key, dropped, ignored, out)
 		}

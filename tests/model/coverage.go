@@ -20,6 +20,9 @@ var madeByNodes = []string{
 // needsEngine is the reason for the procedures of builds.
 const needsEngine = "a build needs a real engine"
 
+// needsMirrors is the reason for mirrored volumes.
+const needsMirrors = "the model's nodes have no engine for mirrors"
+
 // withoutOperation has the other writing procedures that no operation names, each with its reason.
 var withoutOperation = map[string]string{
 	api.CallInit.Path:         "each day begins with it",
@@ -30,6 +33,8 @@ var withoutOperation = map[string]string{
 	api.CallImageCommit.Path:  needsEngine,
 	api.CallImageBuilt.Path:   needsEngine,
 	api.CallClaimImage.Path:   needsEngine,
+	api.CallUnmirror.Path:     needsMirrors,
+	api.ProposeMirrorPath:     needsMirrors,
 }
 
 // drivenProcedures returns the procedures that the operations name.

@@ -101,6 +101,15 @@ var duringTransfers = map[string]map[string]meanwhile{
 		c.wipe(t.To)
 		return nil
 	}},
+	api.CallUnmirror.Path: {"volume unmirror": func(c *cluster, _ *api.Transfer) error {
+		// The record is not committed: this cluster has no nodes that would make the mirror.
+		mirror, err := api.Mirrors.Put(c.snap(), "shop_data", &api.Mirror{MirrorSpec: api.MirrorSpec{Volume: "shop_data"}})
+		c.must(err)
+		if _, err = volume.PlanEnding(c.snap().With(mirror), "shop_data", api.MirrorUnfold); api.CodeOf(err) != api.CodeConflict {
+			c.t.Errorf("a mirror may end during its transfer: %v", err)
+		}
+		return err
+	}},
 	api.CallExpireBackups.Path: {"volume expire": func(c *cluster, _ *api.Transfer) error {
 		_, err := c.expire(api.ExpireRequest{Backups: []string{"03"}})
 		return err

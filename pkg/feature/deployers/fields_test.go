@@ -20,6 +20,7 @@ var harmlessFields = map[string]string{
 	"NetworkSpec": "Internal Encrypted External",
 	"FileSpec":    "Class Labels Data External",
 	"Pull":        "Policy After",
+	"MirrorSpec":  "Size SelfFlush", // there are no quotas for plain volumes either
 	"ServiceSpec": "Labels Mode Replicas MaxConcurrent Task EndpointMode Balance Return Expose ManyWriters FailOnErrors Canary Job " +
 		"Placement Update Rollback Restart ProgressDeadline Ports HTTP DependsOn Backups Connections Reach",
 	"Rate":   "Count Per Burst",
@@ -99,6 +100,10 @@ func (d draft) mount(m api.Mount) {
 	d.task.Mounts = append(d.task.Mounts, m)
 }
 
+func (d draft) mirror(volume string) {
+	d.Mirrors = []api.MirrorSpec{{Volume: volume, Size: api.MinMirrorSize}}
+}
+
 func (d draft) route(r api.HTTPRoute) {
 	if r.Host == "" {
 		r.Host = "shop.example.com"
@@ -138,6 +143,7 @@ var limitedFields = []struct {
 	{"DeployRequest.TakeRoutes", never, func(d draft) { d.TakeRoutes = true }},
 	{"DeployRequest.Homes VolumeHome.Volume VolumeHome.Slot VolumeHome.Node", never, func(d draft) { d.Homes = []api.VolumeHome{{Volume: "blog_data", Slot: 1}} }},
 	{"DeployRequest.ExternalVolumes", "volume=blog_data", func(d draft) { d.ExternalVolumes = []string{"blog_data"} }},
+	{"DeployRequest.Mirrors MirrorSpec.Volume", "volume=blog_next", func(d draft) { d.mirror("blog_next") }},
 	{"DeployRequest.Networks NetworkSpec.Name", "network=blog_next", func(d draft) { d.Networks = append(d.Networks, api.NetworkSpec{Name: "blog_next"}) }},
 	{"DeployRequest.Files FileSpec.Name", "config=blog_next", func(d draft) { d.Files = []api.FileSpec{{Class: api.ClassConfig, Name: "blog_next"}} }},
 	{"ServiceSpec.Name", never, func(d draft) { d.spec.Name = "blog_next" }},
@@ -244,6 +250,18 @@ func TestLimitedFields(t *testing.T) {
 				t.Errorf("with the grant %q: %v", tc.grant, j.err())
 			}
 		})
+	}
+}
+
+// A grant to use another stack's volume does not allow mirroring it, which would stop that stack's tasks.
+func TestMirrorOfAnotherStack(t *testing.T) {
+	for volume, allowed := range map[string]bool{"shop_data": true, "blog_data": false} {
+		d, j := newDraft(), judgeWith("volume=blog_data")
+		d.mount(api.Mount{Source: volume})
+		d.mirror(volume)
+		if j.deploy(d.DeployRequest); (j.err() == nil) != allowed {
+			t.Errorf("%s: %v", volume, j.err())
+		}
 	}
 }
 
