@@ -123,6 +123,12 @@ func (p *Plan) concerned() map[api.ServiceID]*api.Service {
 			maps.Copy(all, p.after.Services)
 		case c.Task != nil:
 			svc = p.after.Services[c.Task.ServiceID]
+		case c.Record != nil && c.Record.Kind == api.Mirrors.Name:
+			for _, user := range p.after.Services {
+				if slices.ContainsFunc(user.Spec.Task.Mounts, func(m api.Mount) bool { return m.Source == c.Record.ID }) {
+					add(user)
+				}
+			}
 		}
 		if svc != nil {
 			add(svc)

@@ -69,7 +69,9 @@ func (r *Records) followTasks() {
 	mounted := map[place]bool{}
 	for _, u := range uses {
 		mounted[u.place] = mounted[u.place] || !u.task.Status.Removed
-		if !u.task.Status.Removed || r.snap.Nodes[u.node].Info.HasVolume(u.volume) { // else it may have been removed since
+		if r.IsMirrored(u.volume) && r.mirrors[u.volume].Primary.Node != u.node {
+			r.edit(u.volume).noteFormerPrimary(u)
+		} else if !u.task.Status.Removed || r.snap.Nodes[u.node].Info.HasVolume(u.volume) { // else it may have been removed since
 			r.edit(u.volume).noteUse(u)
 		}
 	}
@@ -105,7 +107,7 @@ func (r *Records) uses() (uses []use, shared map[string]bool) {
 		for i := range t.Spec.Mounts {
 			m := &t.Spec.Mounts[i]
 			switch at, lasts := placeOf(t, m, r.snap.Nodes[t.NodeID]); {
-			case !lasts, r.IsMirrored(at.volume) && r.mirrors[at.volume].Primary.Node != at.node:
+			case !lasts:
 			case known.Has(m, at.volume):
 				shared[at.volume] = true
 			default:

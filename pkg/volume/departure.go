@@ -16,17 +16,12 @@ func OnlyOn(copies []api.VolumeCopy, goes func(api.NodeID) bool) []api.VolumeCop
 	})
 }
 
-// LostWith is OnlyOn for a state. A mirror is not lost while its second copy is current, and stays.
-func LostWith(snap *api.Snapshot, goes func(api.NodeID) bool) []api.VolumeCopy {
-	r := Read(snap)
-	return slices.DeleteFunc(OnlyOn(r.copies(), goes), func(c api.VolumeCopy) bool { return r.survives(c.Volume, goes) })
-}
-
 // PlanAbandon abandons all volume copies on the nodes selected by gone, except those of mirrors that survive.
+// A mirror in doubt may survive, so it waits.
 func PlanAbandon(snap *api.Snapshot, gone func(api.NodeID) bool) (changes []api.Change) {
 	r := Read(snap)
 	for _, v := range r.All() {
-		if !r.survives(v.Name, gone) {
+		if m := r.mirrors[v.Name]; m == nil || !InDoubt(snap, m) && !r.survives(v.Name, gone) {
 			changes = append(changes, r.giveUp(v, gone)...)
 		}
 	}
@@ -56,7 +51,8 @@ func PlanDeparture(snap *api.Snapshot, node *api.Node, fate api.VolumeFate) ([]a
 		return nil, api.Errorf(api.CodeInvalid, "unknown fate of volumes %q: use %s or %s", fate, api.VolumesAbandoned, api.VolumesAwaited)
 	}
 	r, leaves := Read(snap), func(id api.NodeID) bool { return id == node.ID }
-	if only := LostWith(snap, leaves); len(only) > 0 && fate == api.VolumesKept {
+	only := slices.DeleteFunc(OnlyOn(r.copies(), leaves), func(c api.VolumeCopy) bool { return r.survives(c.Volume, leaves) })
+	if len(only) > 0 && fate == api.VolumesKept {
 		return nil, api.VolumesLost(only)
 	}
 	if fate == api.VolumesAbandoned {

@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -10,7 +11,13 @@ import (
 // removed, down, paused or drained. If there are none, it abandons all copies that no task uses.
 func PlanForget(snap *api.Snapshot, volume string) ([]api.Change, *api.ForgetVolumeResponse, error) {
 	r := Read(snap)
-	if m := r.mirrors[volume]; m != nil && m.Current && IsReady(snap, m.Second.Node) && !InDoubt(snap, m) {
+	if m := r.mirrors[volume]; m != nil && InDoubt(snap, m) {
+		if changes, res, err := forgetUnheard(snap, *m); res != nil || err != nil {
+			return changes, res, err
+		}
+		r.giveUp(r.edit(volume), func(api.NodeID) bool { return true })
+		return append(r.restartMirror(volume), r.changes()...), &api.ForgetVolumeResponse{Forgotten: []string{cmp.Or(m.Primary.Hostname, "other nodes")}}, nil
+	} else if m != nil && m.Current && IsReady(snap, m.Second.Node) {
 		return nil, nil, api.Errorf(api.CodeConflict, "volume %s has a current copy on %s: `orch volume move %[1]s --node %[2]s` goes on there", volume, m.Second.Hostname)
 	}
 	v := r.edit(volume)

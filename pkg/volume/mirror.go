@@ -16,6 +16,8 @@ type MirrorStatus struct {
 	// Filled is the progress of the join with this Epoch, in percent.
 	Filled int    `json:",omitempty"`
 	Epoch  uint64 `json:",omitempty"`
+	// Obstacle says why the primary cannot carry out its order.
+	Obstacle string `json:",omitempty"`
 	// Equal is when the copies were last known to be equal. Differed is when a comparison last found them different.
 	Equal, Differed time.Time `json:",omitzero"`
 }
@@ -40,10 +42,6 @@ func (r *Records) Mirror(name string) *api.Mirror { return r.mirrors[name] }
 // IsMirrored reports whether a volume's data is in a mirror.
 func (r *Records) IsMirrored(name string) bool { return r.mirrors[name] != nil && r.mirrors[name].Made }
 
-// InDoubt reports whether the cluster was recovered or restored since a mirror's last change. The record may then
-// call a stale copy current.
-func InDoubt(snap *api.Snapshot, m *api.Mirror) bool { return m.Cluster != snap.Cluster.Epoch }
-
 // followMirrors moves the copies of mirrored volumes to their primaries.
 func (r *Records) followMirrors() {
 	if len(api.Mirrors.Encoded(r.snap)) > 0 {
@@ -66,10 +64,17 @@ func (r *Records) followMirrors() {
 	}
 }
 
-// survives reports whether a mirror has a current second copy on a node that stays.
+// noteFormerPrimary keeps a task's node from counting as the volume's home, also after the mirror's end.
+func (v *Volume) noteFormerPrimary(u use) {
+	if c := v.find(u.node, u.slot); c == nil || c.Used < u.task.Meta.Created {
+		v.put(Copy{VolumeCopy: api.VolumeCopy{Node: u.node, Slot: u.slot, Used: u.task.Meta.Created, Reported: true, Abandoned: true}})
+	}
+}
+
+// survives reports whether a mirror has a current second copy on a ready node that stays.
 func (r *Records) survives(name string, goes func(api.NodeID) bool) bool {
 	m := r.mirrors[name]
-	return m != nil && m.Current && r.snap.Nodes[m.Second.Node] != nil && !goes(m.Second.Node)
+	return m != nil && m.Current && IsReady(r.snap, m.Second.Node) && !goes(m.Second.Node) && !InDoubt(r.snap, m)
 }
 
 // restartMirror has a volume's mirror made anew, from the plain volume that tasks would use. The nodes turn the
@@ -94,7 +99,7 @@ func PlanEnding(snap *api.Snapshot, name string, ending api.MirrorOrder) ([]api.
 		return nil, api.Errorf(api.CodeConflict, "the %s has not ended: wait for it, or end it with `orch volume cancel %s`", Describe(t), name)
 	case m.Ending != "" && m.Ending != ending:
 		return nil, api.Errorf(api.CodeConflict, "the mirror %s is ending already: wait a moment", name)
-	case m.Made && (!IsReady(snap, m.Primary.Node) || InDoubt(snap, m)):
+	case m.Made && !IsReady(snap, m.Primary.Node), InDoubt(snap, m):
 		return nil, api.Errorf(api.CodeConflict, "the mirror %s is not available on %s: `orch doctor` says how to go on", name, m.Primary.Hostname)
 	}
 	next := *m

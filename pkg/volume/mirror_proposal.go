@@ -16,7 +16,7 @@ type Proposal struct {
 	Epoch uint64
 
 	Mounted api.MirrorSpec `json:",omitzero"`  // with Mount
-	Why     string         `json:",omitempty"` // with Fail; with GoAlone, if the second copy could not be filled
+	Why     string         `json:",omitempty"` // with Fail; with GoAlone, if the second copy has failed; with End, if the copy is lost
 	Copy    api.MirrorCopy `json:",omitzero"`  // with ShowCopy
 	Status  MirrorStatus   `json:",omitzero"`  // with Report
 }
@@ -75,6 +75,9 @@ func PlanProposal(snap *api.Snapshot, p *Proposal, now time.Time) ([]api.Change,
 		m.Mounted = api.MirrorSpec{}
 		blame(m, p.Node, p.Why, now)
 	case End:
+		if p.Why != "" { // nothing was unfolded, so the other copies are kept
+			return Read(snap).restartMirror(m.Volume), nil
+		}
 		if m.Order = api.MirrorDrop; p.Node == m.Second.Node {
 			m.Second = api.MirrorSide{}
 		}
@@ -121,6 +124,8 @@ func goAlone(snap *api.Snapshot, m *api.Mirror, p *Proposal, now time.Time) {
 	}
 	if p.Kind == Mount {
 		m.Mounted = p.Mounted
+	} else if m.Order == "" && m.Mounted == (api.MirrorSpec{}) { // the mount has outlasted two promotions, or a restore of the state
+		m.Order = api.MirrorMount
 	}
 	delete(m.Faults, p.Node)
 	m.Epoch++

@@ -7,7 +7,8 @@
 //	home.go        where a task has its data
 //	relocate.go    restores and moves; forget.go and departure.go give copies up
 //	policy.go      the one policy of a volume; retention.go says when its backups expire
-//	mirror.go      the record of a mirrored volume; mirror_proposal.go has the changes that nodes ask for
+//	mirror.go      the record of a mirrored volume; mirror_proposal.go has the changes that nodes ask for,
+//	               and mirror_doubt.go those after a recovery of the cluster
 //	rules.go       what no commit may make worse
 package volume
 

@@ -90,6 +90,6 @@ func addSecond(t *api.Transfer, dumped api.TransferVolume, name string, to *api.
 		i, t.Volumes = len(t.Volumes), append(t.Volumes, v)
 	}
 	v := &t.Volumes[i]
-	v.Backup, v.Moved = dumped.Backup, false
+	v.Backup, v.Moved, v.Mirrored = dumped.Backup, false, false
 	v.Staged, v.Kept = secondScratch(dumped.Staged, name), name+strings.TrimPrefix(dumped.Kept, dumped.Name)
 }

@@ -98,7 +98,8 @@ func (g *group) target() api.NodeID {
 	hasAll := func(id api.NodeID) bool {
 		return !slices.ContainsFunc(g.members, func(m *api.Mirror) bool { return m.Primary.Node != "" && !hasCurrent(m, id) })
 	}
-	if g.keeps(present) && hasAll(present) {
+	inUse := slices.ContainsFunc(g.members, func(m *api.Mirror) bool { return volume.InUse(g.snap, m) && m.Order != api.MirrorLeave })
+	if g.keeps(present) && hasAll(present) && (inUse || g.snap.Nodes[present].TakesTasks()) {
 		return present
 	}
 	for _, n := range api.Sorted(g.snap.Nodes) {

@@ -2,7 +2,7 @@
 // changes that nodes may make to a mirror's record. docs/maintainers/mirror-rules.md has the rules.
 //
 //	deploy.go, preflight.go   a deploy asks for a mirror
-//	plan.go, group.go         the leader chooses the nodes; doubt.go after a recovery of the cluster
+//	plan.go, group.go         the leader chooses the nodes
 //	keeper.go                 each node follows the records, as primary.go or second.go
 //	plain.go                  from a plain volume to a mirror, and back
 //	problems.go               what users see

@@ -100,8 +100,14 @@ func (c *kept) end(ctx context.Context, m *api.Mirror, note api.MirrorCopy) erro
 	if c.primary.ended != m.Epoch {
 		err := c.checkCopy(m, note)
 		switch {
-		case m.Order == api.MirrorDelete, err != nil && m.Ending == "":
+		case m.Order == api.MirrorDelete:
 			err = c.removeShell(ctx)
+		case err != nil && m.Ending == "":
+			lost := volume.Proposal{Kind: volume.End, Why: err.Error()}
+			if err = c.removeShell(ctx); err == nil {
+				_, err = c.propose(ctx, m, lost)
+			}
+			return err
 		case err == nil:
 			err = c.unfold(ctx, c.Volume, c.Name, m.Stack)
 		}

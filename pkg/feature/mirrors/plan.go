@@ -55,8 +55,8 @@ func Plan(snap *api.Snapshot, now time.Time, newID func() string) (changes []api
 		if m.ID == "" {
 			m.ID = newID()
 		}
-		p.settleDoubt(m)
 		p.findSides(m)
+		volume.SettleDoubt(snap, m)
 	}
 	for _, g := range p.groups() {
 		g.plan()

@@ -1,9 +1,9 @@
 package mirrors
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -46,6 +46,8 @@ func (g *group) problemOf(m *api.Mirror, now time.Time) (code api.ProblemCode, w
 	case status.Total > 0 && status.Used*100 >= status.Total*fillingPercent:
 		return api.ProblemVolumeFilling, fmt.Sprintf("it is %d%% full: %s of %s", status.Used*100/status.Total, overview.Bytes(status.Used), overview.Bytes(status.Total)),
 			"raise x-orch.size in the compose file and deploy, or delete files"
+	case status.Total > 0 && status.Total < volume.MirrorCapacity(m.Size) && m.Mounted == m.MirrorSpec && m.Current && now.Sub(status.Equal) > time.Minute:
+		return api.ProblemVolumeFilling, "it could not grow to " + overview.Bytes(m.Size) + " on " + m.Primary.Hostname, "free some space on that node, and deploy with a larger size"
 	case now.Sub(status.Differed) < differenceMemory:
 		return api.ProblemMirrorDiffered, "a comparison has found different data in its two copies; orch has taken those of the primary for both",
 			"check the disks of both nodes, and the data with its program's own tools; restore a backup if it is damaged"
@@ -63,13 +65,16 @@ func (g *group) whyDown(m *api.Mirror) (why, do string) {
 	if name, at := g.plainVolume(); at != "" {
 		plain = name
 	}
-	switch silent := unheard(g.snap, m); {
+	switch obstacle := volume.StatusOf(g.snap, m).Obstacle; {
+	case m.Order != "" && obstacle != "":
+		return "its tasks are stopped for a change on " + m.Primary.Hostname + ", but " + obstacle, "fix that, and orch goes on"
 	case g.records.Transfer(m.Volume) != nil:
-	case volume.InDoubt(g.snap, m) && len(silent) > 0:
-		return "the cluster was recovered or restored, and " + overview.Enumerate(silent, "or") + " may have its newest copy",
-			"bring these nodes back. If they are gone for good, orch goes on with the newest copy that is left after `orch node rm --await-volumes " + strings.Join(silent, " ") + "`"
 	case volume.InDoubt(g.snap, m):
-		return "the cluster was recovered or restored, and no node has its newest copy", fmt.Sprintf("join the machine with that copy, or "+wayOn, m.Volume)
+		why = "the cluster was recovered or restored, and " + cmp.Or(overview.Enumerate(volume.Unheard(g.snap, m), "or"), "another machine") + " may have its newest copy"
+		if n, _ := volume.NewestCopy(g.snap, m); n != nil {
+			return why, fmt.Sprintf("join that machine again, or go on with the copy on %s, which may lack the last writes: `orch volume forget %s`", n.Hostname, m.Volume)
+		}
+		return why, fmt.Sprintf("join that machine again, or "+wayOn+". If `orch volume ls` lists a plain copy, `orch volume use %[1]s --content NAME` takes that", m.Volume)
 	case fault != "" && !m.Made:
 		return "it cannot be made on " + m.Primary.Hostname + ": " + fault, "fix that, and orch tries again. Or go on with a plain volume: `orch volume unmirror " + m.Volume + "`"
 	case fault != "" && m.Current:
@@ -92,7 +97,7 @@ func (g *group) whyDown(m *api.Mirror) (why, do string) {
 // whySingle says how far the second copy is, and what to do.
 func (g *group) whySingle(m *api.Mirror, status volume.MirrorStatus) (why, do string) {
 	switch fault := m.Faults[m.Second.Node].Why; {
-	case m.Next == "":
+	case g.snap.Nodes[m.Next] == nil:
 		_, reasons := g.suitable()
 		return "no node can take the second" + reasons, "bring a node back, or add one; orch then fills the copy by itself"
 	case fault != "" && status.Filled == 0:
