@@ -41,9 +41,7 @@ var faults = []step{
 		p.mode, w.lateInvitation = copying, invitation{p.peer, p.join}
 		return true
 	}},
-	{"suspects a primary that works", func(m model, w *world, at machine) bool {
-		return w.feeder(at) != nobody && m.suspect(w, at)
-	}},
+	{"seems lost, although it works", func(_ model, w *world, at machine) bool { return at == w.record.primary }},
 }
 
 // arrivals are steps of no machine.

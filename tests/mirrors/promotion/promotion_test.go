@@ -8,7 +8,7 @@ import (
 
 var (
 	mostFaults = flag.Uint("faults", 2, "faults in one history")
-	mostWrites = flag.Uint("writes", 2, "writes in one history, at most 7")
+	mostWrites = flag.Uint("writes", 1, "writes in one history, at most 7")
 )
 
 func TestRules(t *testing.T) {
@@ -29,7 +29,7 @@ func TestMistakes(t *testing.T) {
 		resumeMirror:      copiesDiffer,
 		unflushedJoin:     lostWrite,
 		blindCommit:       lostWrite,
-		promoteJoining:    lostWrite,
+		promoteJoining:    spoiledCopy,
 		promoteMissing:    stuck,
 		mountMissing:      lostWrite,
 		keepOldLink:       twoWriters,

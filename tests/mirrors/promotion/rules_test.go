@@ -13,7 +13,7 @@ const (
 	unflushedJoin     mistake = "a join ends without a flush"
 	blindCommit       mistake = "a commit does not compare the epoch"
 	promoteJoining    mistake = "a joining copy is promoted"
-	promoteMissing    mistake = "a machine is promoted before it has checked its copy"
+	promoteMissing    mistake = "a promotion makes the other copy stale before the new primary has checked its own"
 	mountMissing      mistake = "a missing copy is mounted"
 	keepOldLink       mistake = "the new primary keeps the old one's link"
 	acceptOld         mistake = "a copy accepts an old invitation"
@@ -32,7 +32,7 @@ var steps = []step{
 	{"sends its write", model.send},
 	{"flushes and acknowledges", model.flush},
 	{"asks to go alone", model.askToGoAlone},
-	{"asks for its promotion", model.askForPromotion},
+	{"is promoted", model.promote},
 	{"asks for a join of A", askForJoin(a)},
 	{"asks for a join of B", askForJoin(b)},
 	{"asks for a join of C", askForJoin(c)},
@@ -100,17 +100,24 @@ func (m model) askToGoAlone(w *world, at machine) bool {
 	return w.ask(at, goAlone, r.epoch, record{epoch: r.epoch + 1, primary: at})
 }
 
-func (m model) askForPromotion(w *world, at machine) bool {
-	return w.feeder(at) == nobody && m.suspect(w, at)
-}
-
-// suspect asks for a promotion, whether or not the primary is lost.
-func (m model) suspect(w *world, at machine) bool {
+// promote is the leader's step: it exchanges the roles of two current copies, and knows nothing about their disks.
+// It may do so once for each fault, whether or not the primary is lost, and whenever the primary reports a missing copy.
+func (m model) promote(w *world, at machine) bool {
 	r := w.record
-	if r.second != at || !r.current && m.mistake != promoteJoining || !w.disks[at].whole && m.mistake != promoteMissing {
+	if r.second != at || !r.current && m.mistake != promoteJoining {
 		return false
 	}
-	return w.ask(at, promote, r.epoch, record{epoch: r.epoch + 1, primary: at})
+	if reported := !w.disks[r.primary].whole && w.disks[at].whole; !reported {
+		if w.promotions >= w.faults {
+			return false
+		}
+		w.promotions++
+	}
+	w.record = record{epoch: r.epoch + 1, primary: at, second: r.primary, current: true}
+	if m.mistake == promoteMissing {
+		w.record.second, w.record.current = nobody, false
+	}
+	return true
 }
 
 func askForJoin(second machine) func(model, *world, machine) bool {
@@ -160,7 +167,7 @@ func (m model) getReply(w *world, at machine) bool {
 	switch granted.request {
 	case noRequest:
 		return false
-	case goAlone, promote:
+	case goAlone:
 		if !w.disks[at].whole && m.mistake != mountMissing {
 			break
 		}

@@ -37,7 +37,6 @@ const (
 	goAlone           // the primary marks the second copy as stale
 	beginJoin         // the primary names a machine for a new second copy
 	endJoin           // the primary marks that copy as current
-	promote           // the second copy becomes the primary
 )
 
 // proposal is a change on its way to Raft.
@@ -99,6 +98,7 @@ type world struct {
 	acknowledged rows
 	written      uint8 // number of writes
 	faults       uint8
+	promotions   uint8
 	copyLost     bool // a fault has destroyed a disk or a machine
 }
 
