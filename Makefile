@@ -124,6 +124,10 @@ test-mirror-gate: go ## QEMU's block layer as a mirror, in emulated machines: lo
 test-engines: deps build ## pkg/docker, image copies and the demo on Docker Engines 20.10 to 29, with both image stores; orch migrate and the Swarm judge on 29 (root)
 	ORCH_EVERY_ENGINE=1 $(GO) test ./tests/engines -run '^(TestEveryEngine|TestNewestSwarm)$$' -count=1 -timeout 5h -v
 
+test-mirror-cluster: ROUNDS = 1-50
+test-mirror-cluster: deps ## ROUNDS (1-50) of up to three faults in a cluster whose PostgreSQL and MariaDB have mirrored volumes (root)
+	ORCH_MIRROR_ROUNDS=$(ROUNDS) $(GO) test ./tests/e2e -run '^TestMirrorFaults$$' -count=1 -timeout 24h -v
+
 test-restics: deps ## backups with the restic of Debian 12, 13 and testing, of Ubuntu 24.04, and with the programs in ORCH_RESTICS=PATH:PATH (root)
 	ORCH_EVERY_RESTIC=1 $(GO) test ./tests/stores -run '^TestEveryRestic$$' -count=1 -timeout 30m -v
 
@@ -153,7 +157,7 @@ fuzz: go ## every fuzz target, each for FUZZTIME (30s)
 	done
 
 # Directories of tests/bench. The later ones run after a failure, too.
-BENCHMARKS ?= . door control orchestration volumes addresses scale datapath rules planner
+BENCHMARKS ?= . door control orchestration volumes mirrors addresses scale datapath rules planner
 bench: go engine ## run BENCHMARKS (all: 40 minutes) on an idle machine, and write their figures into the manual and the README (root)
 	packaging/deps.sh bench
 	@failed=; for name in $(BENCHMARKS); do $(GO) run ./tests/bench/$$name -write . || failed="$$failed $$name"; done; \

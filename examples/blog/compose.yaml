@@ -44,7 +44,7 @@ services:
       # before a new one starts (stop-first, the default). The volume is on the
       # node where the task first ran, and the task stays there: while that node
       # is away it waits for it, rather than to begin elsewhere without posts.
-      # With compose.backup.yaml, the volume can be restored on another node.
+      # With compose.mirror.yaml, another node has the posts too, and takes over.
       replicas: 1
       placement:
         constraints:

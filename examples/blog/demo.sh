@@ -1,9 +1,9 @@
 #!/bin/sh
 # Shows orch on this machine: a cluster of three nodes, the blog deployed on it,
-# its page fetched through every node, by port and by host name, and a backup of
-# its database. `make demo` runs it once orch is built and a Docker Engine is
-# there. It starts afresh each time, also after a run that was ended half way, and
-# leaves the cluster up.
+# its page fetched through every node, by port and by host name, a backup of its
+# database, and a power cut that loses no post. `make demo` runs it once orch is
+# built and a Docker Engine is there. It starts afresh each time, also after a run
+# that was ended half way, and leaves the cluster up.
 #
 # ORCH is the program (bin/orch), LAB the lab's name (lab).
 set -eu
@@ -120,8 +120,6 @@ client curl -sS --fail --max-time 10 "http://${last#*=}:8080/" | grep -q 'Hello 
 echo "Posted through ${first%%=*}, read through ${last%%=*}."
 
 heading "A backup of the database"
-database=$("$ORCH" lab --name "$LAB" exec n1 -- orch volume inspect --format '{{.node}}' blog_posts)
-survivor=$(echo "$nodes" | grep -v "^$database=" | head -n 1)
 files="-c examples/blog/compose.yaml"
 if command -v restic >/dev/null 2>&1; then
 	echo "The store is a directory of the lab. A real one is on S3, SFTP or a file server."
@@ -133,12 +131,45 @@ if command -v restic >/dev/null 2>&1; then
 	on n1 orch deploy $files blog
 	echo
 	on n1 orch volume backup blog_posts
+else
+	echo "Skipped: restic is not installed."
+fi
+
+heading "The database survives its node"
+node_with() {
+	"$ORCH" lab --name "$LAB" exec n1 -- orch volume ls --filter state="$1" --format '{{.name}} {{.node}}' | sed -n 's/^blog_posts //p'
+}
+await_second_copy() {
+	for _ in $(seq 240); do
+		[ -z "$(node_with mirror)" ] || return 0
+		sleep 0.5
+	done
+	die "the posts have no second copy"
+}
+# shellcheck disable=SC2086 # several words
+if refusal=$("$ORCH" lab --name "$LAB" exec n1 -- orch deploy --plan $files -c examples/blog/compose.mirror.yaml blog 2>&1); then
+	files="$files -c examples/blog/compose.mirror.yaml"
+	on n1 orch deploy $files blog
+	await_second_copy
 	echo
 	on n1 orch volume ls
-	way_on="exec ${survivor%%=*} -- orch volume restore blog_posts"
+	database=$(node_with current)
+	survivor=$(echo "$nodes" | grep -v "^$database=" | head -n 1)
+	patient="curl -sS --fail --max-time 2 --retry 60 --retry-delay 1 --retry-all-errors"
+	client $patient -o /dev/null -d 'title=Just before the power cut' "http://${survivor#*=}:8080/posts" || die "the last post was not taken"
+	echo
+	began=$(date +%s)
+	lab kill "$database"
+	page=$(client $patient "http://${survivor#*=}:8080/" 2>/dev/null) || die "the blog does not answer without $database"
+	case $page in *'Just before the power cut'*) ;; *) die "the last post is missing without $database" ;; esac
+	echo "After $(($(date +%s) - began)) s and no command, the blog shows the post from just before the power cut."
+	echo
+	lab start "$database"
+	await_second_copy
+	"$ORCH" lab --name "$LAB" exec "${survivor%%=*}" -- orch deploy $files blog >/dev/null # waits until everything runs
+	on n1 orch volume ls
 else
-	echo "Skipped: restic is not installed. Without a backup, the posts need their node."
-	way_on="start $database"
+	echo "Skipped: $refusal"
 fi
 
 heading "The cluster is up. What to try next"
@@ -146,13 +177,7 @@ cat <<EOF
   $ORCH lab$named exec n1 -- orch service scale blog_web=6
   $ORCH lab$named exec client -- curl -s http://${last#*=}:8080/whoami
   VERSION=2 $ORCH lab$named exec n1 -- orch deploy $files blog
-
-Lose the database's node, wait ten seconds, and get the posts back:
-
-  $ORCH lab$named kill $database
-  $ORCH lab$named exec ${survivor%%=*} -- orch why blog_db
-  $ORCH lab$named $way_on
-  $ORCH lab$named exec client -- curl -sSf --retry 6 --retry-all-errors http://${survivor#*=}:8080/ | grep 'Hello from the demo'
+  $ORCH lab$named exec n1 -- orch why blog_db
 
 Take it down with:
 

@@ -114,6 +114,6 @@ WORKDIR /data
 VOLUME /data
 EXPOSE 6379
 # Protected mode lets only the own machine in; here the network is the fence.
-CMD ["redis-server", "--bind", "0.0.0.0", "--protected-mode", "no", "--dir", "/data", "--appendonly", "yes"]
+CMD ["redis-server", "--bind", "0.0.0.0", "--protected-mode", "no", "--dir", "/data", "--appendonly", "yes", "--appendfsync", "always"]
 EOF
 build blog-db:1 "$work/db"

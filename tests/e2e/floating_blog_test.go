@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -17,12 +18,13 @@ import (
 )
 
 // TestFloatingBlog follows docs/guides/high-availability.md, and cuts the power of each machine in turn.
-// Readers know one host name and one address.
+// No command repairs anything. Readers know one host name and one address.
 func TestFloatingBlog(t *testing.T) {
 	t.Parallel()
+	needMirrors(t)
 	a := newArchive(t, lab.Options{})
 	a.run(t, "n1", "volume", "store", "create", "-q", "offsite", t.TempDir())
-	a.run(t, "n1", "deploy", "-c", composeFile(blog), "-c", filepath.Join(exampleDir, "compose.backup.yaml"), blog)
+	a.run(t, "n1", "deploy", "-c", composeFile(blog), "-c", filepath.Join(exampleDir, "compose.backup.yaml"), "-c", filepath.Join(exampleDir, "compose.mirror.yaml"), blog)
 	a.run(t, "n1", "address", "add", siteAddr.String())
 	team := new(inbox)
 	a.run(t, "n1", "notify", "add", "team", "http://"+a.serve(t, lab.ClientAddr.String()+":0", team.receive), "--after", "2s")
@@ -33,24 +35,14 @@ func TestFloatingBlog(t *testing.T) {
 	site.Timeout = attemptTime * 5
 	site.publish(t, "the first post")
 
-	database := a.serverOf(t, "blog_db").NodeName
-	for _, victim := range append(a.names(database), database) {
-		a.moveAddress(t, siteAddr, victim)
-		if victim == database {
-			a.run(t, "n1", "volume", "backup", "blog_posts") // the schedule would take minutes
+	for left := a.names(); len(left) > 0; {
+		victim := left[0]
+		if primary, _ := a.awaitMirrors(t, "n1", "blog_posts"); slices.Contains(left, primary) {
+			victim = primary
 		}
+		left = slices.DeleteFunc(left, func(name string) bool { return name == victim })
 		team.clear()
 		mustDo(t, a.Kill(t.Context(), victim))
-		if victim == database {
-			command := team.await(t, regexp.MustCompile("orch (volume restore [^`\n]*)"))
-			if site.hasAllPosts() == nil {
-				t.Fatal("the blog answers without its database")
-			}
-			if out, err := a.onTerminal(t, a.names(victim)[0], "y\n", strings.Fields(command[1])...); err != nil {
-				t.Fatalf("%s: %v\n%s", command[0], err, out)
-			}
-			t.Logf("the notification named `%s`", command[0])
-		}
 		took := await(t, patience, "the blog has all posts without "+victim, site.hasAllPosts)
 		t.Logf("without %s, the blog answered after %.1f s", victim, took.Seconds())
 		site.publish(t, "written without "+victim)
