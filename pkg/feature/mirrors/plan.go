@@ -2,6 +2,7 @@ package mirrors
 
 import (
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -145,12 +146,7 @@ func (p *planner) order(m *api.Mirror, leaves bool) api.MirrorOrder {
 func isMounted(m *api.Mirror) bool { return m.Mounted != api.MirrorSpec{} }
 
 func movesBySwitch(t *api.Transfer, name string) bool {
-	for _, v := range t.Volumes {
-		if v.Name == name && v.Mirrored {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(t.Volumes, func(v api.TransferVolume) bool { return v.Name == name && v.Mirrored })
 }
 
 // promote exchanges the roles of two current copies. Both stay current until the new primary has checked its copy.

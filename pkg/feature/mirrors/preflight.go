@@ -25,8 +25,7 @@ type room struct {
 	Data            map[string]int64 // in the volumes that the node has
 }
 
-// callRoom has no row in pkg/api, so only managers may call it.
-var callRoom = api.UnaryCall[api.VolumeNames, room]{Path: "/orch.agent/MirrorRoom"}
+var callRoom = api.UnaryCall[api.VolumeNames, room]{Path: api.MirrorRoomPath}
 
 const (
 	// roomTimeout is long, because a node visits each file of a volume.

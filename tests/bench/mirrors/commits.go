@@ -64,7 +64,7 @@ func (m *commits) measure(ctx context.Context, c *cluster) error {
 		}
 	}
 	for kind := range kinds {
-		connector, err := pq.NewConnector(fmt.Sprint("host=lab user=postgres sslmode=disable port=", 5001+kind))
+		connector, err := pq.NewConnector(fmt.Sprint("host=lab user=postgres password=only-for-tests sslmode=disable port=", 5001+kind))
 		if err != nil {
 			return err
 		}

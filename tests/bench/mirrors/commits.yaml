@@ -1,7 +1,7 @@
 # All primaries are on n1, so that each commit has the same way from the client.
 x-postgres: &postgres
   image: ${IMAGE}-postgres
-  environment: {POSTGRES_HOST_AUTH_METHOD: trust}
+  environment: {POSTGRES_PASSWORD: only-for-tests}
   stop_signal: SIGINT
 services:
   plain:
@@ -25,7 +25,7 @@ services:
     deploy: *first
   standby:
     <<: *postgres
-    environment: {POSTGRES_PRIMARY: leader}
+    environment: {POSTGRES_PRIMARY: leader, POSTGRES_PASSWORD: only-for-tests}
     depends_on:
       leader: {condition: service_healthy}
     volumes: ["standby:/var/lib/postgresql/data"]
