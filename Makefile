@@ -26,7 +26,7 @@ TEST_LOG = .cache/test.json
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help deps engine go build install uninstall dist generate check markers lint generated portable test test-windows test-quick test-times test-apps test-tools test-model test-model-faults test-raft test-faults test-data test-elections test-upgrades test-disk test-kernel test-kernels test-mirror-gate test-engines test-restics test-hosts test-story test-files test-long test-race fuzz bench demo clean-lab clean
+.PHONY: help deps engine go build install uninstall dist generate check markers lint generated portable test test-windows test-quick test-times test-apps test-tools test-model test-model-faults test-raft test-faults test-data test-elections test-upgrades test-disk test-kernel test-kernels test-mirror-gate test-mirror-faults test-engines test-restics test-hosts test-story test-files test-long test-race fuzz bench demo clean-lab clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -120,6 +120,12 @@ test-kernel: go ## some of that on the oldest kernel alone
 test-mirror-gate: go ## QEMU's block layer as a mirror, in emulated machines: low memory, a silent peer, a full disk, shutdowns
 	packaging/deps.sh mirrors
 	$(GO) run ./tests/mirrors/gate $(GATE_FLAGS)
+
+MIRROR_ROUNDS ?= 1-100
+test-mirror-faults: go ## MIRROR_ROUNDS (1-100) of ten power cuts, cut links, killed processes and disk errors under a mirrored volume with databases (root)
+	packaging/deps.sh mirrors
+	packaging/deps.sh apps
+	ORCH_MIRROR_FAULTS=$(MIRROR_ROUNDS) $(GO) test ./tests/mirrors/faults -run '^TestRandomFaults$$' -count=1 -timeout 24h -v $(TEST_FLAGS)
 
 test-engines: deps build ## pkg/docker, image copies and the demo on Docker Engines 20.10 to 29, with both image stores; orch migrate and the Swarm judge on 29 (root)
 	ORCH_EVERY_ENGINE=1 $(GO) test ./tests/engines -run '^(TestEveryEngine|TestNewestSwarm)$$' -count=1 -timeout 5h -v

@@ -23,7 +23,7 @@ elections='./tests/faults ./consensus ./pkg/membership'
 # These packages need root, Docker, or programs that `make deps` installs.
 not_quick='./pkg/dataplane ./pkg/docker/... ./pkg/fence ./pkg/firewall ./pkg/floating ./pkg/freezer ./pkg/lab ./pkg/metrics ./pkg/netdev ./pkg/restic ./pkg/feature/backups/work
 	./cmd/orch/internal/remote ./pkg/priority ./pkg/tree
-	./tests/bench/... ./tests/chromium ./tests/docs ./tests/e2e ./tests/engines ./tests/faults ./tests/hooks ./tests/judge ./tests/proxies'
+	./tests/bench/... ./tests/chromium ./tests/docs ./tests/e2e ./tests/engines ./tests/faults ./tests/hooks ./tests/judge ./tests/mirrors/faults ./tests/proxies'
 
 # without LEFT_OUT PATTERN... prints the packages that match a pattern and are not left out.
 without() {
