@@ -51,9 +51,11 @@ func (p *primary) run(ctx, life context.Context) error {
 		return context.Cause(life)
 	case <-ctx.Done():
 	}
-	undo()
 	// nbdfuse ends when the file system is flushed, and no container has it any more.
-	go func() { _ = unix.Unmount(p.MountPoint, unix.MNT_DETACH) }()
+	go func() {
+		undo() // waits for the writes too
+		_ = unix.Unmount(p.MountPoint, unix.MNT_DETACH)
+	}()
 	wait.Sleep(life, stopPatience)
 	if err := context.Cause(life); errors.As(err, new(fault)) {
 		return err

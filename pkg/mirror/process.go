@@ -76,8 +76,9 @@ func (p *process) takeLocks() (pid *os.File, err error) {
 }
 
 // start starts a program, and waits until it has written a file. The process ends when the program does.
+// All programs end with life, so that no system call goes on waiting for the volume.
 func (p *process) start(life context.Context, ready, program string, args ...string) error {
-	cmd := exec.Command(program, args...)
+	cmd := exec.CommandContext(life, program, args...)
 	cmd.Stderr, cmd.ExtraFiles, cmd.SysProcAttr = os.Stderr, []*os.File{p.lock}, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		return err
