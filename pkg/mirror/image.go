@@ -93,10 +93,19 @@ func (v *Volume) Size() int64 {
 // Reserve gives the image a size, and allocates all its blocks. So a full disk does not stop the volume.
 // If the disk has no room, the image keeps its size.
 func (v *Volume) Reserve(size int64) error {
-	before := v.Size()
 	return v.edit(imageName, func(f *os.File) error {
-		if err := unix.Fallocate(int(f.Fd()), 0, 0, size); err != nil {
-			return errors.Join(fmt.Errorf("reserve %d MiB for %s: %w", size>>20, f.Name(), err), f.Truncate(before))
+		var before unix.Stat_t
+		if err := unix.Fstat(int(f.Fd()), &before); err != nil {
+			return err
+		}
+		var from int64
+		if before.Blocks*512 >= before.Size { // XFS wants free space also for a range that is allocated
+			from = before.Size
+		}
+		if from < size {
+			if err := unix.Fallocate(int(f.Fd()), 0, from, size-from); err != nil {
+				return errors.Join(fmt.Errorf("reserve %d MiB for %s: %w", size>>20, f.Name(), err), f.Truncate(before.Size))
+			}
 		}
 		return f.Truncate(size)
 	})
