@@ -56,7 +56,7 @@ func (c *kept) lead(ctx context.Context, m *api.Mirror, note api.MirrorCopy, loo
 	case err != nil || status.State == mirror.Starting:
 		return err
 	case status.State == mirror.Broken || status.Epoch != m.Epoch || c.primary.refused != "":
-		return c.goAlone(ctx, m, note, status)
+		return c.goAlone(ctx, m, status)
 	case status.Stopping:
 		return nil
 	case ends:
@@ -69,7 +69,7 @@ func (c *kept) lead(ctx context.Context, m *api.Mirror, note api.MirrorCopy, loo
 	}
 	switch {
 	case m.Next != "" && m.Next != m.Second.Node && !ends:
-		return c.goAlone(ctx, m, note, status)
+		return c.goAlone(ctx, m, status)
 	case status.State == mirror.Alone && !ends && volume.IsReady(c.View(), m.Second.Node):
 		c.invite(ctx, m)
 	case status.State == mirror.Mirrored && !m.Current:
@@ -111,7 +111,7 @@ func (c *kept) withoutProcess(ctx context.Context, m *api.Mirror, note api.Mirro
 	if err := c.checkCopy(m, note); err != nil {
 		return c.fail(ctx, m, err)
 	}
-	return c.mount(ctx, m, note)
+	return c.mount(ctx, m)
 }
 
 // checkCopy fails unless the copy has every acknowledged write. A disk may be new, or a snapshot from an earlier time.
@@ -125,12 +125,12 @@ func (c *kept) checkCopy(m *api.Mirror, note api.MirrorCopy) error {
 	return c.Check()
 }
 
-func (c *kept) mount(ctx context.Context, m *api.Mirror, note api.MirrorCopy) error {
+func (c *kept) mount(ctx context.Context, m *api.Mirror) error {
 	content, err := c.Engine.CreateVolume(ctx, c.Name, m.Stack, nil) // first: the second copy stays current while the engine is away
 	if err != nil {
 		return c.fail(ctx, m, err)
 	}
-	if m, err = c.claim(ctx, m, note, volume.Proposal{Kind: volume.Mount, Mounted: m.MirrorSpec}); err != nil {
+	if m, err = c.claim(ctx, m, volume.Proposal{Kind: volume.Mount, Mounted: m.MirrorSpec}); err != nil {
 		return err
 	}
 	if c.Size() < m.Size {
@@ -145,23 +145,22 @@ func (c *kept) mount(ctx context.Context, m *api.Mirror, note api.MirrorCopy) er
 }
 
 // claim has the second copy marked as stale. The copy stores the epoch first, so no current copy has an older one.
-func (c *kept) claim(ctx context.Context, m *api.Mirror, note api.MirrorCopy, p volume.Proposal) (*api.Mirror, error) {
-	if next := (api.MirrorCopy{ID: m.ID, Cluster: m.Cluster, Epoch: m.Epoch + 1, Whole: true, Primary: true}); next != note {
-		if err := c.SetNote(next); err != nil {
-			return nil, c.fail(ctx, m, err)
-		}
+// Each attempt writes the note: an earlier one may have reached only the page cache.
+func (c *kept) claim(ctx context.Context, m *api.Mirror, p volume.Proposal) (*api.Mirror, error) {
+	if err := c.SetNote(api.MirrorCopy{ID: m.ID, Cluster: m.Cluster, Epoch: m.Epoch + 1, Whole: true, Primary: true}); err != nil {
+		return nil, c.fail(ctx, m, err)
 	}
 	c.primary.stopComparing()
 	return c.propose(ctx, m, p)
 }
 
 // goAlone gives up the link. Reading the record would not do: an earlier EndJoin may still be on its way.
-func (c *kept) goAlone(ctx context.Context, m *api.Mirror, note api.MirrorCopy, status mirror.Status) error {
+func (c *kept) goAlone(ctx context.Context, m *api.Mirror, status mirror.Status) error {
 	p := volume.Proposal{Kind: volume.GoAlone}
 	if status.Epoch == m.Epoch && !status.WasFilled {
 		p.Why = cmp.Or(c.primary.refused, status.Why)
 	}
-	m, err := c.claim(ctx, m, note, p)
+	m, err := c.claim(ctx, m, p)
 	if err != nil {
 		return err
 	}
