@@ -122,10 +122,8 @@ test-mirror-gate: go ## QEMU's block layer as a mirror, in emulated machines: lo
 	$(GO) run ./tests/mirrors/gate $(GATE_FLAGS)
 
 MIRROR_ROUNDS ?= 1-100
-test-mirror-faults: go ## MIRROR_ROUNDS (1-100) of ten power cuts, cut links, killed processes and disk errors under a mirrored volume with databases (root)
-	packaging/deps.sh mirrors
-	packaging/deps.sh apps
-	ORCH_MIRROR_FAULTS=$(MIRROR_ROUNDS) $(GO) test ./tests/mirrors/faults -run '^TestRandomFaults$$' -count=1 -timeout 24h -v $(TEST_FLAGS)
+test-mirror-faults: deps ## MIRROR_ROUNDS (1-100) of ten power cuts, cut links, killed processes and disk errors under a mirrored volume with databases (root)
+	ORCH_MIRROR_FAULTS=$(MIRROR_ROUNDS) $(GO) test ./tests/mirrors/faults -run '^TestRandomFaults$$' -parallel 2 -count=1 -timeout 24h -v $(TEST_FLAGS)
 
 test-engines: deps build ## pkg/docker, image copies and the demo on Docker Engines 20.10 to 29, with both image stores; orch migrate and the Swarm judge on 29 (root)
 	ORCH_EVERY_ENGINE=1 $(GO) test ./tests/engines -run '^(TestEveryEngine|TestNewestSwarm)$$' -count=1 -timeout 5h -v

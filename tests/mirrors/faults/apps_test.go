@@ -83,7 +83,7 @@ func (a *app) run(ctx context.Context, m *machine) {
 	}
 	defer t.Close()
 	audited := int64(-1) // each start begins with an audit
-	wait.Poll(ctx, 5*time.Millisecond, func() bool {
+	wait.Poll(ctx, 10*time.Millisecond, func() bool {
 		if asked := a.asked.Load(); asked == audited {
 			err = a.write(ctx, t)
 		} else if err = a.audit(ctx, t); err == nil {
@@ -156,7 +156,7 @@ func (t sqlTable) intact(ctx context.Context) (map[int64]bool, error) {
 func databases(t *testing.T) []*app {
 	postgres, err := images.PostgresProgram("postgres")
 	if err != nil || !images.MariaDB.Unpacked() {
-		t.Skip("the test needs PostgreSQL and MariaDB: run packaging/deps.sh apps")
+		t.Skip("the test needs PostgreSQL and MariaDB: run make deps")
 	}
 	maria := func(dir string, more ...string) []string {
 		return append([]string{mariaRoot + "/usr/sbin/mariadbd", "--no-defaults", "--basedir=" + mariaRoot + "/usr", "--datadir=" + dir, "--skip-grant-tables",

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
+	"maps"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -133,12 +134,39 @@ func (d *disk) do(cuts int, command uint16, offset uint64, data []byte) unix.Err
 	return 0
 }
 
-// mount mounts the disk's file system, and makes it the first time.
+// emptyFileSystem returns the blocks of a new disk. Disks can share them, because a write replaces a block.
+var emptyFileSystem = sync.OnceValues(func() (map[uint64]*block, error) {
+	f, err := os.CreateTemp(os.Getenv(scratchVariable), "")
+	if err != nil {
+		return nil, err
+	}
+	defer os.Remove(f.Name())
+	defer f.Close()
+	if err := errors.Join(f.Truncate(diskSize), run("", "mkfs.xfs", "-q", "-s", "size=4096", f.Name())); err != nil {
+		return nil, err
+	}
+	blocks, in := map[uint64]*block{}, bufio.NewReaderSize(f, 1<<20)
+	var b block
+	for n := range uint64(diskSize / blockSize) {
+		if _, err := io.ReadFull(in, b[:]); err != nil {
+			return nil, err
+		} else if b != (block{}) {
+			blocks[n] = new(b)
+		}
+	}
+	return blocks, nil
+})
+
+// mount mounts the disk's file system.
 func (d *disk) mount() error {
 	socket, file, ready := filepath.Join(d.dir, "nbd"), filepath.Join(d.dir, "disk"), filepath.Join(d.dir, "disk.pid")
-	isNew, cuts := d.stored == nil, d.cuts
-	if isNew {
-		d.stored, d.cache = map[uint64]*block{}, map[uint64]*block{}
+	cuts := d.cuts
+	if d.stored == nil {
+		blocks, err := emptyFileSystem()
+		if err != nil {
+			return err
+		}
+		d.stored, d.cache = maps.Clone(blocks), map[uint64]*block{}
 	}
 	os.Remove(ready)
 	if err := errors.Join(os.MkdirAll(d.mountPoint(), 0o755), os.WriteFile(file, nil, 0o600)); err != nil {
@@ -167,11 +195,6 @@ func (d *disk) mount() error {
 		return err
 	}
 	defer device.Close()
-	if isNew {
-		if err := run("", "mkfs.xfs", "-q", "-K", device.Name()); err != nil {
-			return err
-		}
-	}
 	return os.NewSyscallError("mount "+d.mountPoint(), unix.Mount(device.Name(), d.mountPoint(), "xfs", 0, "nouuid"))
 }
 

@@ -167,7 +167,7 @@ func (w *world) suffer(r *rand.Rand, f fault) {
 	w.awaitHealth()
 	w.checkRows()
 	w.t.Logf("survived in %4.1f s: %v", time.Since(began).Seconds(), f)
-	if time.Since(began) > 25*time.Second {
+	if time.Since(began) > 40*time.Second {
 		w.t.Logf("that was slow; the end of the log:\n%s", tail(w.log, 60))
 	}
 }
@@ -228,7 +228,6 @@ func TestDatabases(t *testing.T) {
 		fault{powerCut, primary, forGood},
 		fault{powerCut, second, inResync},
 		fault{deadDisk, primary, forGood},
-		fault{killQEMU, primary, inPromotion},
 		fault{powerCut, both, leaderless},
 	)
 }
@@ -239,8 +238,9 @@ func TestUploads(t *testing.T) {
 		fault{isolation, primary, forGood},
 		fault{deadDisk, second, forGood},
 		fault{silentLink, second, leaderless},
-		fault{killFUSE, primary, atRest},
+		fault{killSink, primary, inResync},
 		fault{killKeeper, both, inResync},
+		fault{killQEMU, second, atRest},
 		fault{powerCut, primary, inPromotion},
 		fault{powerCut, both, atRest},
 	)

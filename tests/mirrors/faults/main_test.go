@@ -3,6 +3,7 @@ package faults
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -29,6 +30,7 @@ func TestMain(m *testing.M) {
 	case os.Getenv(scratchVariable) == "":
 		err = runIsolated()
 	default:
+		flag.Set("test.parallel", "5") // the tests mostly wait
 		if err = errors.Join(unix.Mount("proc", "/proc", "proc", 0, ""), run("", "ip", "link", "set", "lo", "up")); err == nil {
 			m.Run()
 		}

@@ -1,0 +1,97 @@
+package faults
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/volume"
+)
+
+// damageSecond changes the last block of the second copy, which the file system does not use.
+func (w *world) damageSecond(m *api.Mirror) {
+	f, err := os.OpenFile(w.machine(m.Second.Node).image(), os.O_WRONLY, 0)
+	w.must(err)
+	_, err = f.WriteAt([]byte("damage"), m.Size-blockSize)
+	w.must(errors.Join(err, f.Sync(), f.Close()))
+}
+
+// compare returns the result of a Volume.Compare during which the link has held.
+func (w *world) compare(prepare func(*api.Mirror)) (equal bool) {
+	w.await("a comparison", func() bool {
+		m := w.linked()
+		if m == nil {
+			return false
+		}
+		prepare(m)
+		near, far := net.Pipe()
+		defer near.Close()
+		w.background.Go(func() { w.machine(m.Second.Node).volume().ServeSums(far); far.Close() })
+		var err error
+		equal, err = w.machine(m.Primary.Node).volume().Compare(context.Background(), near)
+		now := w.linked()
+		return err == nil && now != nil && now.Epoch == m.Epoch
+	})
+	return equal
+}
+
+func TestCompare(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, options{apps: uploads()})
+	if !w.compare(func(*api.Mirror) {}) {
+		t.Error("Compare finds a difference between copies that are being written")
+	}
+	if w.compare(w.damageSecond) {
+		t.Error("Compare misses a changed block")
+	}
+}
+
+func TestKeeperRepairsDifference(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, options{apps: uploads(), compareEvery: time.Second})
+	status := func() volume.MirrorStatus { return volume.StatusOf(w.leader.snap.Load(), w.leader.record()) }
+	joined := status().Equal
+	w.await("a comparison", func() bool { return status().Equal.After(joined) })
+	if !status().Differed.IsZero() {
+		t.Fatal("the keeper reports a difference between equal copies")
+	}
+	var damaged uint64
+	w.await("a report of the difference", func() bool {
+		if m := w.linked(); m != nil && m.Epoch != damaged { // on a busy machine, a new join may repair it first
+			w.damageSecond(m)
+			damaged = m.Epoch
+		}
+		return !status().Differed.IsZero()
+	})
+	w.awaitHealth()
+	w.checkRows()
+}
+
+func TestGrowth(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, options{apps: uploads()})
+	const size = 2 * api.MinMirrorSize // more than is free on the disks
+	w.leader.commit(func(snap *api.Snapshot) []api.Change {
+		m := w.leader.record()
+		m.Size = size
+		put, _ := api.Mirrors.Put(snap, volumeName, m)
+		return put
+	})
+	w.awaitHealth()
+	w.checkRows()
+	m := w.leader.record()
+	var system unix.Statfs_t
+	w.must(unix.Statfs(w.machine(m.Primary.Node).engine.content(volumeName), &system))
+	if total := int64(system.Blocks) * system.Frsize; total < volume.MirrorCapacity(size) {
+		t.Errorf("the file system has %d MiB after growing to %d MiB", total>>20, size>>20)
+	}
+	if got := w.machine(m.Second.Node).volume().Size(); got != size {
+		t.Errorf("the second copy has %d bytes, want %d", got, size)
+	}
+}
