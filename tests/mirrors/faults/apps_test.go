@@ -85,7 +85,9 @@ func (a *app) run(ctx context.Context, m *machine) {
 	audited := int64(-1) // each start begins with an audit
 	wait.Poll(ctx, 10*time.Millisecond, func() bool {
 		if asked := a.asked.Load(); asked == audited {
-			err = a.write(ctx, t)
+			if err = a.write(ctx, t); err != nil {
+				m.w.failedWrites.Add(1)
+			}
 		} else if err = a.audit(ctx, t); err == nil {
 			audited = asked
 			a.audits.Store(asked)

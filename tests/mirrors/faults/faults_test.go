@@ -125,6 +125,7 @@ func (w *world) suffer(r *rand.Rand, f fault) {
 	pause := func(most time.Duration) { time.Sleep(time.Duration(r.Int64N(int64(most)))) }
 	began, before, undo := time.Now(), w.leader.record(), func() {}
 	w.logf("=== %v", f)
+	failed := w.failedWrites.Load()
 	pause(300 * time.Millisecond)
 	switch old := w.machine(before.Primary.Node); f.moment {
 	case inResync:
@@ -166,10 +167,11 @@ func (w *world) suffer(r *rand.Rand, f fault) {
 	repair()
 	w.awaitHealth()
 	w.checkRows()
-	w.t.Logf("survived in %4.1f s: %v", time.Since(began).Seconds(), f)
-	if time.Since(began) > 40*time.Second {
-		w.t.Logf("that was slow; the end of the log:\n%s", tail(w.log, 60))
+	w.awaitTidiness()
+	if failed = w.failedWrites.Load() - failed; failed > 0 && f.victim == second && f.moment != inPromotion {
+		w.t.Fatalf("%d writes have failed, although the primary was not harmed: %v", failed, f)
 	}
+	w.t.Logf("survived in %4.1f s: %v", time.Since(began).Seconds(), f)
 }
 
 // finish checks that the rows are on the disks, and not only in a cache.
@@ -197,14 +199,18 @@ func (w *world) restartAll() {
 
 // control shows that the test notices disks that ignore flushes.
 func (w *world) control() {
-	for _, m := range w.machines {
-		m.disk.change(func() { m.disk.ignoreFlushes = true })
+	for held := false; !held; { // on a busy machine, the link may break first
+		w.leader.absent.Store(true) // a new epoch would be lost too, and no copy could be mounted
+		for _, m := range w.machines {
+			m.disk.change(func() { m.disk.ignoreFlushes = true })
+		}
+		for _, a := range w.apps {
+			before, _ := a.counts()
+			w.await("more rows", func() bool { acked, _ := a.counts(); return acked > before+10 || w.linked() == nil })
+		}
+		held = w.linked() != nil
+		w.restartAll()
 	}
-	for _, a := range w.apps {
-		before, _ := a.counts()
-		w.await("more rows", func() bool { acked, _ := a.counts(); return acked > before+10 })
-	}
-	w.restartAll()
 	for _, a := range w.apps {
 		if _, lost := a.counts(); len(lost) == 0 {
 			w.t.Errorf("the disks have ignored flushes, but the test misses no row of %s", a.name)

@@ -47,6 +47,8 @@ type world struct {
 	machines    []*machine
 	background  sync.WaitGroup
 	filters     map[*machine]string
+
+	failedWrites atomic.Int64
 }
 
 // newWorld returns a world whose mirror has two current copies.
@@ -232,6 +234,19 @@ func (w *world) compareImages(m *api.Mirror, changed func() bool) bool {
 		}
 	}
 	return !failed
+}
+
+// awaitTidiness waits until only the primary has tasks, and the third machine has nothing.
+func (w *world) awaitTidiness() {
+	w.t.Helper()
+	w.await("the end of old tasks and copies", func() bool {
+		record := w.leader.record()
+		return !slices.ContainsFunc(w.machines, func(m *machine) bool {
+			users, _ := m.engine.VolumeUsers(w.ctx, nil)
+			hasCopy := m.volume().Size() > 0 || !m.volume().Idle()
+			return m.id != record.Primary.Node && (len(users) > 0 || hasCopy && m.id != record.Second.Node)
+		})
+	})
 }
 
 // checkRows fails the test if an audit has missed an acknowledged row.
