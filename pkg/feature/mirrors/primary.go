@@ -55,6 +55,8 @@ func (c *kept) lead(ctx context.Context, m *api.Mirror, note api.MirrorCopy, loo
 		return c.withoutProcess(ctx, m, note)
 	case err != nil || status.State == mirror.Starting:
 		return err
+	case !isMounted(m) && m.Order == "" && status.Epoch <= m.Epoch: // the process has outlived a fault, or two promotions
+		return c.unmount(ctx, note)
 	case status.State == mirror.Broken || status.Epoch != m.Epoch || c.primary.refused != "":
 		return c.goAlone(ctx, m, status)
 	case status.Stopping:

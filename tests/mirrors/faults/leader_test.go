@@ -49,6 +49,15 @@ func (l *leader) commit(plan func(*api.Snapshot) []api.Change) *api.Snapshot {
 	return snap
 }
 
+func (l *leader) editRecord(edit func(*api.Mirror)) {
+	l.commit(func(snap *api.Snapshot) []api.Change {
+		m := l.record()
+		edit(m)
+		put, _ := api.Mirrors.Put(snap, volumeName, m)
+		return put
+	})
+}
+
 func (l *leader) editNode(id api.NodeID, edit func(*api.Node)) {
 	l.commit(func(snap *api.Snapshot) []api.Change {
 		n := *snap.Nodes[id]

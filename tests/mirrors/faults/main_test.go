@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 	case os.Getenv(scratchVariable) == "":
 		err = runIsolated()
 	default:
-		flag.Set("test.parallel", "5") // the tests mostly wait
+		flag.Set("test.parallel", "6") // the tests mostly wait
 		if err = errors.Join(unix.Mount("proc", "/proc", "proc", 0, ""), run("", "ip", "link", "set", "lo", "up")); err == nil {
 			m.Run()
 		}

@@ -77,12 +77,7 @@ func TestGrowth(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, options{apps: uploads()})
 	const size = 2 * api.MinMirrorSize // more than is free on the disks
-	w.leader.commit(func(snap *api.Snapshot) []api.Change {
-		m := w.leader.record()
-		m.Size = size
-		put, _ := api.Mirrors.Put(snap, volumeName, m)
-		return put
-	})
+	w.leader.editRecord(func(m *api.Mirror) { m.Size = size })
 	w.awaitHealth()
 	w.checkRows()
 	m := w.leader.record()
@@ -94,4 +89,13 @@ func TestGrowth(t *testing.T) {
 	if got := w.machine(m.Second.Node).volume().Size(); got != size {
 		t.Errorf("the second copy has %d bytes, want %d", got, size)
 	}
+}
+
+// The leader can promote the second copy and then the primary again, before either node has heard of it.
+func TestPromotedBack(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, options{apps: uploads()})
+	w.leader.editRecord(func(m *api.Mirror) { m.Epoch, m.Mounted = m.Epoch+2, api.MirrorSpec{} })
+	w.awaitHealth()
+	w.checkRows()
 }

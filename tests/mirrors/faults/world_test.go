@@ -130,7 +130,11 @@ func (w *world) logf(format string, args ...any) {
 
 func tail(log *os.File, n int) string {
 	text, _ := os.ReadFile(log.Name())
-	lines := strings.Split(string(text), "\n")
+	lines := slices.CompactFunc(strings.Split(string(text), "\n"), func(a, b string) bool {
+		_, a, _ = strings.Cut(a, " ") // after the time
+		_, b, _ = strings.Cut(b, " ")
+		return a == b
+	})
 	return strings.Join(lines[max(0, len(lines)-n):], "\n")
 }
 
