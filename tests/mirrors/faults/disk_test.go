@@ -183,7 +183,6 @@ func (d *disk) mount() error {
 		}
 	}()
 	d.fuse = exec.Command("nbdfuse", "-C", "1", "-P", ready, file, "--unix", socket)
-	d.fuse.SysProcAttr = &unix.SysProcAttr{Pdeathsig: unix.SIGKILL} // after a panic, a thread that waits for this disk would never end
 	if err := d.fuse.Start(); err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"syscall"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -89,6 +90,11 @@ func runIsolated() error {
 	defer unix.Unmount(scratch, unix.MNT_DETACH)
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGINT, unix.SIGTERM, unix.SIGHUP, unix.SIGQUIT)
 	defer stop()
+	// After a panic, the tests' process cannot end while one of its threads waits for the volume.
+	flag.Parse()
+	if limit := flag.Lookup("test.timeout").Value.(flag.Getter).Get().(time.Duration); limit > 0 {
+		defer time.AfterFunc(limit+5*time.Second, stop).Stop()
+	}
 	cmd := exec.CommandContext(ctx, "sh", append([]string{"-c", `"$@"; exit $?`, "init", self}, os.Args[1:]...)...) // the shell reaps orphans
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), scratchVariable+"="+scratch), os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWPID | unix.CLONE_NEWNET, Pdeathsig: unix.SIGKILL}
