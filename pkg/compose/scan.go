@@ -308,13 +308,11 @@ func (s *scan) key(key, value *yaml.Node, path, pattern string) {
 
 // strayExtension reports an x-orch that orch does not read. A backup or copies on a mount are refused: the user would rely on them.
 func (s *scan) strayExtension(key, value *yaml.Node, at, pattern string) {
-	if strings.HasPrefix(pattern, "services.*.volumes.") && slices.ContainsFunc(anchored(value).Content, func(n *yaml.Node) bool { return n.Value == "backup" }) {
-		s.fail(key, at, misplacedBackup, "bind mounts and anonymous volumes cannot be backed up")
-		return
-	}
-	if strings.HasPrefix(pattern, "services.*.volumes.") && slices.ContainsFunc(anchored(value).Content, func(n *yaml.Node) bool { return n.Value == "copies" }) {
-		s.fail(key, at, misplacedCopies, "bind mounts and anonymous volumes cannot be mirrored")
-		return
+	for _, k := range []struct{ name, misplaced, verb string }{{"backup", misplacedBackup, "backed up"}, {"copies", misplacedCopies, "mirrored"}} {
+		if strings.HasPrefix(pattern, "services.*.volumes.") && slices.ContainsFunc(anchored(value).Content, func(n *yaml.Node) bool { return n.Value == k.name }) {
+			s.fail(key, at, k.misplaced, "bind mounts and anonymous volumes cannot be "+k.verb)
+			return
+		}
 	}
 	s.warn(key, at, "ignored", "orch reads x-orch, in lower case, directly under a service, a port or a volume, and at the top of the file")
 }

@@ -10,7 +10,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -23,7 +22,7 @@ const (
 	noteName  = "copy.json"
 	// noteSize is a sector. The note is overwritten in place, which is atomic, and works on a full disk.
 	noteSize = 512
-	// RetiredMark separates a volume's name from the time at which its copy was retired.
+	// RetiredMark separates a volume's name from the suffix of a retired copy.
 	RetiredMark = "@"
 )
 
@@ -158,12 +157,11 @@ func (v *Volume) Open(ctx context.Context, use func(dir string) error) error {
 }
 
 // Retire renames the copy, whose process must have ended. So its volume can get another one.
-func (v *Volume) Retire(now time.Time) (*Volume, error) {
-	retired := v.host.Volume(v.Name + RetiredMark + now.UTC().Format("20060102-150405"))
+func (v *Volume) Retire(suffix string) (*Volume, error) {
+	retired := v.host.Volume(v.Name + RetiredMark + suffix)
 	return retired, errors.Join(os.Rename(v.dir, retired.dir), syncDir(v.host.StateDir))
 }
 
 // Remove deletes the copy, whose process must have ended.
-func (v *Volume) Remove() error {
-	return errors.Join(os.RemoveAll(filepath.Join(v.dir, noteName)), os.RemoveAll(v.dir))
-}
+// The note goes last, so that the rest is found again after a crash.
+func (v *Volume) Remove() error { return errors.Join(os.RemoveAll(v.image()), os.RemoveAll(v.dir)) }

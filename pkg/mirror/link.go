@@ -86,7 +86,7 @@ func (l *link) carry(ctx context.Context, qemu net.Conn) error {
 		qemu.Close()
 		return fmt.Errorf("the link has ended: %w", err)
 	}
-	return fmt.Errorf("the link has ended: %w", splice(ctx, qemu, l, open.copyRequests, open.copyReplies))
+	return fmt.Errorf("the link has ended: %w", splice(ctx, qemu, l, open.copyRequests, open.copyMessages))
 }
 
 // serve is the second's end. It passes everything to the daemon at a socket.

@@ -61,10 +61,7 @@ func attachLoop(path string) (*os.File, error) {
 
 // mountXFS mounts a device. An earlier mount of the same file system may be dead, but not yet gone.
 func mountXFS(device, dir string, flags uintptr) error {
-	if err := unix.Mount(device, dir, "xfs", flags|unix.MS_NOATIME, "nouuid"); err != nil {
-		return fmt.Errorf("mount the file system at %s: %w", dir, err)
-	}
-	return nil
+	return os.NewSyscallError("mount XFS at "+dir, unix.Mount(device, dir, "xfs", flags|unix.MS_NOATIME, "nouuid"))
 }
 
 // boundWrites keeps a device's requests small and its dirty pages few. A flush waits behind them, and so do the writers

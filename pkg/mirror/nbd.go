@@ -62,10 +62,6 @@ func (o *openRequests) copyRequests(to io.Writer, from io.Reader) error {
 	return o.copyMessages(to, from)
 }
 
-func (o *openRequests) copyReplies(to io.Writer, from io.Reader) error {
-	return o.copyMessages(to, from)
-}
-
 // copyMessages copies one direction, and stops before the first error reply.
 func (o *openRequests) copyMessages(to io.Writer, from io.Reader) error {
 	in, buffer := bufio.NewReaderSize(from, bufferSize), make([]byte, bufferSize)

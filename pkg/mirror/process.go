@@ -188,12 +188,9 @@ func (p *process) runSecond(ctx, life context.Context) error {
 	if err != nil {
 		return err
 	}
-	select {
-	case <-ctx.Done():
-	case <-life.Done():
+	context.AfterFunc(ctx, func() { p.end(nil) })
+	if <-life.Done(); errors.Is(context.Cause(life), context.Canceled) {
+		return nil
 	}
-	if err := context.Cause(life); !errors.Is(err, context.Canceled) {
-		return err
-	}
-	return nil
+	return context.Cause(life)
 }

@@ -13,7 +13,8 @@ import (
 // its connection ends. After a broken link it gets no answer, so writes wait.
 type relay struct {
 	mu      sync.Mutex
-	next    func(qemu net.Conn) // takes QEMU's next connection; nil: none may
+	next    func(qemu net.Conn) // takes QEMU's next connection
+	once    bool                // next takes only one
 	open    net.Conn
 	changed wait.Signal
 }
@@ -27,54 +28,44 @@ func (r *relay) start(life context.Context) error {
 	r.toSink(life)
 	go func() {
 		for qemu, err := listener.Accept(); err == nil; qemu, err = listener.Accept() {
-			var carry func(net.Conn)
-			if wait.Until(life, r.changed.Changed, func() bool {
+			wait.Until(life, r.changed.Changed, func() bool {
 				r.mu.Lock()
 				defer r.mu.Unlock()
-				if carry = r.next; carry != nil {
-					r.next, r.open = nil, qemu
+				if r.open == nil || !r.once {
+					r.open = qemu
+					go r.next(qemu)
 				}
-				return carry != nil
-			}) {
-				go carry(qemu)
-			}
+				return r.open == qemu
+			})
 		}
 	}()
 	return nil
 }
 
 // route ends QEMU's connection, and has the next one carried. No reply from the previous way follows.
-func (r *relay) route(carry func(qemu net.Conn)) {
+func (r *relay) route(once bool, carry func(qemu net.Conn)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.open != nil {
 		r.open.Close()
 	}
-	r.next, r.open = carry, nil
+	r.next, r.once, r.open = carry, once, nil
 	r.changed.Wake()
 }
 
 // toSink lets writes finish without the second copy.
 func (r *relay) toSink(life context.Context) {
-	var carry func(net.Conn)
-	carry = func(qemu net.Conn) {
+	r.route(false, func(qemu net.Conn) {
 		if sink, err := net.Dial("unix", "sink"); err == nil {
 			_ = splice(life, qemu, sink, copyBytes, copyBytes)
 		}
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		if qemu.Close(); r.open == qemu { // QEMU has ended the connection, and not route
-			r.next, r.open = carry, nil
-			r.changed.Wake()
-		}
-	}
-	r.route(carry)
+	})
 }
 
 // toPeer carries one connection to the second copy. That copy may lose writes that were not flushed when the
 // connection ends, so it gets no second one.
 func (r *relay) toPeer(ctx context.Context, broken context.CancelCauseFunc, leg *link) {
-	r.route(func(qemu net.Conn) { broken(leg.carry(ctx, qemu)) })
+	r.route(true, func(qemu net.Conn) { broken(leg.carry(ctx, qemu)) })
 }
 
 // copier copies one direction of a connection until it ends.

@@ -13,7 +13,7 @@ import (
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
-// RunMirror runs the data path of one copy of a mirrored volume. It runs in a process of its own, which outlives the daemon.
+// RunMirror runs the data path of one copy of a mirrored volume, in a process that outlives the daemon.
 func RunMirror(ctx context.Context, dir string) error { return mirror.Run(ctx, dir) }
 
 func (c *Config) mirrorHost() *mirror.Host {

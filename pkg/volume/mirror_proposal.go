@@ -110,7 +110,7 @@ func refusal(snap *api.Snapshot, m *api.Mirror, p *Proposal) string {
 		return "the primary is " + m.Primary.Hostname
 	case p.Kind == Mount && m.Order != "" && m.Order != api.MirrorMount, p.Kind == End && m.Order != api.MirrorUnfold && m.Order != api.MirrorDelete:
 		return "the leader has another order"
-	case p.Kind == Mount && m.Current && failed:
+	case p.Kind == Mount && m.Current && failed && m.Faults[m.Second.Node].Why == "":
 		return "the second copy may be the better one"
 	case p.Kind == GoAlone && !m.Made, p.Kind == EndJoin && (m.Second.Node == "" || m.Mounted == api.MirrorSpec{}):
 		return "the mirror is not mounted"
@@ -124,8 +124,6 @@ func goAlone(snap *api.Snapshot, m *api.Mirror, p *Proposal, now time.Time) {
 	}
 	if p.Kind == Mount {
 		m.Mounted = p.Mounted
-	} else if m.Order == "" && m.Mounted == (api.MirrorSpec{}) { // the mount has outlasted two promotions, or a restore of the state
-		m.Order = api.MirrorMount
 	}
 	delete(m.Faults, p.Node)
 	m.Epoch++

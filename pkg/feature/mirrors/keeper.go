@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -93,7 +92,11 @@ func (k *Keeper) Run(ctx context.Context) error {
 	return nil
 }
 
-var retries = wait.Backoff{First: look, Last: 10 * time.Second, Factor: 2}
+var (
+	retries = wait.Backoff{First: look, Last: 10 * time.Second, Factor: 2}
+	// No change of the view shortens these pauses: each attempt to mount causes one.
+	mountPauses = wait.Backoff{First: look, Last: time.Minute, Factor: 2}
+)
 
 // run takes steps until neither a record nor a copy is left.
 func (c *kept) run(ctx context.Context, loops *sync.WaitGroup) {
@@ -164,7 +167,7 @@ func (c *kept) step(ctx context.Context, loops *sync.WaitGroup) (*api.Mirror, er
 	}
 	// After a recovery, a node may come back with data that is newer than the chosen copy.
 	if note.ID != "" && (m == nil || m.ID != note.ID || !inDoubt && note.Cluster != m.Cluster && note.Epoch > m.Base) {
-		if err := c.retire(ctx, note, loops); err != nil {
+		if err := c.retire(ctx, note, m == nil, loops); err != nil {
 			return m, err
 		}
 		note = api.MirrorCopy{}
@@ -200,7 +203,11 @@ func (c *kept) propose(ctx context.Context, m *api.Mirror, p volume.Proposal) (*
 
 // fail tells the leader why the primary cannot mount the volume, and returns that error.
 func (c *kept) fail(ctx context.Context, m *api.Mirror, why error) error {
-	if why == nil || m == nil || m.Primary.Node != c.Node || ctx.Err() != nil || errors.Is(why, api.ErrRuntimeUnavailable) || m.Faults[c.Node].Why == why.Error() {
+	if why == nil || m == nil || m.Primary.Node != c.Node || ctx.Err() != nil || errors.Is(why, api.ErrRuntimeUnavailable) {
+		return why
+	}
+	c.primary.failures++
+	if c.primary.notBefore = time.Now().Add(mountPauses.After(c.primary.failures)); m.Faults[c.Node].Why == why.Error() {
 		return why
 	}
 	_, err := c.propose(ctx, m, volume.Proposal{Kind: volume.Fail, Why: why.Error()})
@@ -260,7 +267,7 @@ func (k *Keeper) Start(ctx context.Context, t *api.Task, start func(context.Cont
 func (k *Keeper) serves(name string) bool {
 	m, err := api.Mirrors.Get(k.View(), name)
 	if m == nil {
-		return err == nil
+		return err == nil && k.Host.Volume(name).Size() == 0 && !k.comesBack(name)
 	}
 	if m.Primary.Node != k.Node || m.Order != "" || m.Mounted != m.MirrorSpec {
 		return false
@@ -298,7 +305,3 @@ func Release(ctx context.Context, host *mirror.Host, engine Engine) (err error) 
 	}
 	return err
 }
-
-// mountPoint returns the engine's directory of a volume. The mirror is mounted there, and has the directory with the
-// content. So while it is not mounted, no container can start with the volume.
-func mountPoint(content string) string { return filepath.Dir(content) }

@@ -57,7 +57,7 @@ func (c *kept) setAside(ctx context.Context, content string) error {
 	case empty:
 		return os.Remove(content)
 	}
-	aside, err := c.Engine.CreateVolume(ctx, c.Name+"_plain-"+time.Now().UTC().Format("20060102-150405"), "", nil)
+	aside, err := c.Engine.CreateVolume(ctx, c.Name+"_plain-"+date(), "", nil)
 	if err == nil {
 		err = errors.Join(os.Remove(aside), os.Rename(content, aside))
 	}
@@ -124,35 +124,41 @@ func (c *kept) end(ctx context.Context, m *api.Mirror, note api.MirrorCopy) erro
 }
 
 // retire takes a copy out of the way whose mirror has ended without this node. Its files may be the only ones, so
-// they become a plain volume.
-func (c *kept) retire(ctx context.Context, note api.MirrorCopy, loops *sync.WaitGroup) error {
+// they become a plain volume. A primary's files get the volume's own name, if no mirror and no volume has that.
+func (c *kept) retire(ctx context.Context, note api.MirrorCopy, nameIsFree bool, loops *sync.WaitGroup) error {
 	if err := errors.Join(c.unmount(ctx, note), c.removeShell(ctx)); err != nil {
 		return err
 	}
-	if !note.Whole {
+	if !note.Whole || c.Size() == 0 {
 		return c.Remove()
 	}
-	retired, err := c.Retire(time.Now())
+	suffix := "_mirror-" + date()
+	if _, err := c.Engine.VolumePath(ctx, c.Name); nameIsFree && note.Primary && api.CodeOf(err) == api.CodeNotFound {
+		suffix = ""
+	}
+	retired, err := c.Retire(suffix)
 	if err == nil {
 		loops.Go(func() { c.unfoldRetired(ctx, retired) })
 	}
 	return err
 }
 
-// unfoldRetired tries until it succeeds. A primary's files get the volume's own name if no mirror and no volume has it.
+func date() string { return time.Now().UTC().Format("20060102-150405") }
+
+// comesBack reports whether a retired copy is about to become the volume with this name.
+func (k *Keeper) comesBack(name string) bool {
+	return k.Host.Volume(name+mirror.RetiredMark).Size() > 0
+}
+
+// unfoldRetired tries until it succeeds.
 func (c *kept) unfoldRetired(ctx context.Context, v *mirror.Volume) {
-	own, date, _ := strings.Cut(v.Name, mirror.RetiredMark)
-	name := own + "_mirror-" + date
-	note, _ := v.Note()
-	if _, err := c.Engine.VolumePath(ctx, own); note.Primary && api.CodeOf(err) == api.CodeNotFound && api.Mirrors.Encoded(c.View())[own] == nil {
-		name = own
-	}
+	name := strings.Replace(v.Name, mirror.RetiredMark, "", 1)
 	wait.Poll(ctx, faultMemory, func() bool {
 		err := c.unfold(ctx, v, name, "")
 		if err == nil {
 			err = v.Remove()
 		}
-		c.Log.Info("turning the copy of an earlier mirror into a plain volume", "copy", v.Name, "volume", name, "err", err)
+		c.Log.Info("turning the copy of an earlier mirror into a plain volume", "volume", name, "err", err)
 		return err == nil
 	})
 }

@@ -68,7 +68,7 @@ func TestMissingCopy(t *testing.T) {
 	w.set(ready, "b")
 	w.has("data", "b=a next:c")
 	w.propose("data", "b", volume.Proposal{Kind: volume.Fail, Why: "its copy is missing"})
-	w.has("data", "b=a next:c mount")
+	w.has("data", "b=a next:c mount") // both have failed, so a stays what it is
 	w.now = w.now.Add(faultMemory / 2)
 	w.propose("data", "b", volume.Proposal{Kind: volume.Fail, Why: "its copy is still missing"})
 	w.now = w.now.Add(faultMemory / 2)
@@ -121,18 +121,6 @@ func TestBothNodesAreNotRemovedWithoutAQuestion(t *testing.T) {
 	if w.remove("a") == nil && w.remove("b") == nil {
 		t.Error("they are")
 	}
-}
-
-// The former primary has missed both promotions, and still has the volume mounted.
-func TestPromotedBack(t *testing.T) {
-	w := newWorld(t, "data")
-	w.set(down, "a")
-	w.set(ready, "a")
-	w.set(down, "b")
-	w.does("data", "a", volume.GoAlone)
-	w.has("data", "a>c next:c mount")
-	w.does("data", "a", volume.Mount, volume.EndJoin)
-	w.has("data", "a=c next:c")
 }
 
 func TestUnmirrorAfterAFailover(t *testing.T) {

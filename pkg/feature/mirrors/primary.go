@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,6 +23,10 @@ type primaryState struct {
 	refused  string // why the second copy is of no use
 	joins    int    // since the last one that has lasted
 	lastJoin time.Time
+
+	failures  int // to make or mount the copy, in a row
+	notBefore time.Time
+	obstacle  string
 
 	reported   time.Time
 	endCompare context.CancelFunc // nil: no comparison runs
@@ -50,6 +55,7 @@ func (c *kept) lead(ctx context.Context, m *api.Mirror, note api.MirrorCopy, loo
 		status, err = c.Status()
 	}
 	ends := m.Order != "" && (m.Order != api.MirrorMount || m.Mounted != m.MirrorSpec)
+	c.primary.obstacle = ""
 	switch {
 	case errors.Is(err, mirror.ErrNoProcess):
 		return c.withoutProcess(ctx, m, note)
@@ -63,7 +69,7 @@ func (c *kept) lead(ctx context.Context, m *api.Mirror, note api.MirrorCopy, loo
 		return nil
 	case ends:
 		if unused, err := c.unused(ctx); err != nil {
-			return err
+			c.primary.obstacle = err.Error()
 		} else if unused {
 			c.primary.stopComparing()
 			return c.Stop()
@@ -83,11 +89,8 @@ func (c *kept) lead(ctx context.Context, m *api.Mirror, note api.MirrorCopy, loo
 // withoutProcess carries out an order that needs the volume unmounted, or else mounts it. The second copy's process
 // ends first, so the previous primary can acknowledge nothing more.
 func (c *kept) withoutProcess(ctx context.Context, m *api.Mirror, note api.MirrorCopy) error {
-	if why := c.Fault(); why != "" && m.Faults[c.Node].Why != why {
-		if _, err := c.propose(ctx, m, volume.Proposal{Kind: volume.Fail, Why: why}); err != nil {
-			return err
-		}
-		return errors.Join(errors.New(why), c.unmount(ctx, note))
+	if why := c.Fault(); why != "" && m.Faults[c.Node].Why == "" {
+		return c.fail(ctx, m, errors.New(why))
 	}
 	if err := c.unmount(ctx, note); err != nil {
 		return err
@@ -101,11 +104,14 @@ func (c *kept) withoutProcess(ctx context.Context, m *api.Mirror, note api.Mirro
 	case api.MirrorUnfold, api.MirrorDelete:
 		return c.end(ctx, m, note)
 	}
+	if time.Now().Before(c.primary.notBefore) || !m.Made && c.comesBack(c.Name) {
+		return nil
+	}
 	if !m.Made {
-		if unused, err := c.unused(ctx); !unused {
-			return err
+		unused, err := c.unused(ctx)
+		if !unused {
+			return c.fail(ctx, m, err)
 		}
-		var err error
 		if note, err = c.make(ctx, m, note); err != nil {
 			return c.fail(ctx, m, err)
 		}
@@ -127,8 +133,12 @@ func (c *kept) checkCopy(m *api.Mirror, note api.MirrorCopy) error {
 	return c.Check()
 }
 
+// mount mounts the mirror on the engine's directory of the volume. The content is in the mirror, so no container can start without it.
 func (c *kept) mount(ctx context.Context, m *api.Mirror) error {
 	content, err := c.Engine.CreateVolume(ctx, c.Name, m.Stack, nil) // first: the second copy stays current while the engine is away
+	if err == nil && m.Current {                                     // or if this node cannot mount its own
+		err = c.Open(ctx, func(string) error { return nil })
+	}
 	if err != nil {
 		return c.fail(ctx, m, err)
 	}
@@ -141,7 +151,7 @@ func (c *kept) mount(ctx context.Context, m *api.Mirror) error {
 		}
 	}
 	if err = c.setAside(ctx, content); err == nil {
-		err = c.Volume.Start(ctx, mirror.Config{Epoch: m.Epoch, MountPoint: mountPoint(content), SelfFlush: m.SelfFlush})
+		err = c.Volume.Start(ctx, mirror.Config{Epoch: m.Epoch, MountPoint: filepath.Dir(content), SelfFlush: m.SelfFlush})
 	}
 	return c.fail(ctx, m, err)
 }
@@ -159,7 +169,7 @@ func (c *kept) claim(ctx context.Context, m *api.Mirror, p volume.Proposal) (*ap
 // goAlone gives up the link. Reading the record would not do: an earlier EndJoin may still be on its way.
 func (c *kept) goAlone(ctx context.Context, m *api.Mirror, status mirror.Status) error {
 	p := volume.Proposal{Kind: volume.GoAlone}
-	if status.Epoch == m.Epoch && !status.WasFilled {
+	if status.Epoch == m.Epoch && (!status.WasFilled || c.primary.joins > 3 && time.Since(c.primary.lastJoin) < 4*joinPauses.Last) {
 		p.Why = cmp.Or(c.primary.refused, status.Why)
 	}
 	m, err := c.claim(ctx, m, p)
@@ -213,6 +223,7 @@ func (c *kept) report(ctx context.Context, m *api.Mirror, now mirror.Status, loo
 	p.reported = time.Now()
 	old := volume.StatusOf(c.View(), m)
 	next := old
+	next.Obstacle, p.failures = p.obstacle, 0
 	if now.Total != old.Total && now.Total > 0 || max(now.Used-old.Used, old.Used-now.Used) > now.Total/100 {
 		next.Used, next.Total = now.Used, now.Total
 	}
