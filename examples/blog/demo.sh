@@ -137,7 +137,7 @@ fi
 
 heading "The database survives its node"
 node_with() {
-	"$ORCH" lab --name "$LAB" exec n1 -- orch volume ls --filter state="$1" --format '{{.name}} {{.node}}' | sed -n 's/^blog_posts //p'
+	"$ORCH" lab --name "$LAB" exec n1 -- orch volume ls --filter state="$1" --format '{{.name}} {{.node}}' 2>/dev/null | sed -n 's/^blog_posts //p'
 }
 await_second_copy() {
 	for _ in $(seq 240); do

@@ -120,12 +120,21 @@ func (m *mirrored) testLostPrimary(t *testing.T) {
 		t.Errorf("without %s, the copies are on %s and %s; the second copy was on %s", primary, now, third, second)
 	}
 	m.start(t, primary)
-	if now := m.copies(t, firstVolume); now[second].Generation != generation || len(now) != 2 {
-		t.Errorf("the copies are %+v, want two of the generation %d", now, generation)
-	}
-	await(t, patience, "the stale copies are deleted", func() error {
-		if left, _ := os.ReadDir(m.images(primary)); len(left) > 0 || m.inEngine(t)[primary+"/"+firstVolume] != "" {
-			return fmt.Errorf("%s has %v, and the engine %v", primary, left, m.inEngine(t))
+	m.awaitNothing(t, primary, firstVolume)
+	await(t, patience, "two copies of the same generation are listed", func() error {
+		if now := m.copies(t, firstVolume); now[second].Generation != generation || len(now) != 2 {
+			return fmt.Errorf("the copies are %+v, and the generation was %d", now, generation)
+		}
+		return nil
+	})
+}
+
+// awaitNothing waits until a node has no images, and its engine lacks a volume.
+func (m *mirrored) awaitNothing(t *testing.T, node, volume string) {
+	t.Helper()
+	await(t, patience, "the copies on "+node+" are deleted", func() error {
+		if left, _ := os.ReadDir(m.images(node)); len(left) > 0 || m.inEngine(t)[node+"/"+volume] != "" {
+			return fmt.Errorf("it has %v, and the engine %v", left, m.inEngine(t))
 		}
 		return nil
 	})
@@ -262,16 +271,14 @@ func (m *mirrored) testRecovery(t *testing.T) {
 	m.goesOn(t, before)
 	m.run(t, second, "stack", "rm", writerStack)
 	m.run(t, second, "volume", "rm", secondVolume)
-	if left, _ := os.ReadDir(m.images(second)); len(left) > 0 || m.inEngine(t)[second+"/"+secondVolume] != "" {
-		t.Errorf("%s has %v, and the engine %v", second, left, m.inEngine(t))
-	}
+	m.awaitNothing(t, second, secondVolume)
 }
 
 func (m *mirrored) explains(t *testing.T, want string) {
 	t.Helper()
 	await(t, patience, "orch why says "+want, func() error {
-		if out := m.run(t, m.asked(), "why", writerService); !strings.Contains(out, want) {
-			return errors.New(out)
+		if out, err := m.Orch(t.Context(), m.asked(), "why", writerService); !strings.Contains(string(out), want) {
+			return errors.Join(errors.New(string(out)), err)
 		}
 		return nil
 	})
