@@ -2,6 +2,7 @@ package mirrors
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
@@ -58,6 +59,8 @@ func ask(p *change.Plan, stack string, spec api.MirrorSpec) error {
 	switch t := records.Transfer(name); {
 	case err != nil || m != nil && m.MirrorSpec == spec:
 		return err
+	case strings.ContainsAny(name, "/@\x00") || strings.HasPrefix(name, ".") || len(name) > 200: // it names a directory
+		return api.Errorf(api.CodeInvalid, "volume name %q: use up to 200 letters, digits, -, _ and dots, beginning with a letter or digit", name)
 	case t != nil:
 		return api.Errorf(api.CodeConflict, "volume %s: the %s has not ended: wait for it, and deploy again", name, volume.Describe(t))
 	case m == nil && len(homes) > 1:

@@ -259,17 +259,16 @@ func (c *kept) report(ctx context.Context, m *api.Mirror, now mirror.Status, loo
 }
 
 func (c *kept) compare(ctx context.Context, m *api.Mirror) *comparison {
-	done := &comparison{epoch: m.Epoch}
+	equal := false
 	conn, err := c.call(ctx, m, visit{Compare: true})
 	if err == nil {
 		defer conn.Close()
 		defer context.AfterFunc(ctx, func() { conn.Close() })()
-		done.equal, err = c.Compare(ctx, conn)
+		equal, err = c.Compare(ctx, conn)
 	}
 	if err != nil && ctx.Err() == nil {
 		c.Log.Warn("cannot compare the copies of a mirror", "volume", c.Name, "err", err)
 		wait.Sleep(ctx, time.Hour)
 	}
-	done.err = err
-	return done
+	return &comparison{m.Epoch, equal, err}
 }

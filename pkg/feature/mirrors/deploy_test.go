@@ -1,0 +1,48 @@
+package mirrors
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/change"
+)
+
+// deploy plans a stack whose service has one mirrored volume, and returns the refusal or the warnings.
+func (w *world) deploy(volume string) (said string, accepted bool) {
+	spec := api.ServiceSpec{Name: "shop_db", Mode: api.ModeReplicated, Replicas: 1}
+	spec.Task.Image, spec.Task.Mounts = "db", []api.Mount{{Type: api.MountVolume, Source: volume, Target: "/data"}}
+	req := &api.DeployRequest{Stack: "shop", Services: []api.ServiceSpec{spec}, Mirrors: []api.MirrorSpec{{Volume: volume, Size: 1 << 30}}}
+	in := change.Input{Snapshot: w.snap, Now: w.now, NewID: func() string { return "new" }, Checks: []change.Check{checkDeploy}}
+	plan, err := change.Make(in, change.Deploy{DeployRequest: req})
+	if err != nil {
+		return err.Error(), false
+	}
+	return strings.Join(plan.Consequences().Warnings, "\n"), true
+}
+
+// The name of a mirror is the name of a directory on its nodes.
+func TestNames(t *testing.T) {
+	w := newWorld(t)
+	for name, valid := range map[string]bool{
+		"shop_data": true, "Shop.data-2": true,
+		"shop_/../../raft": false, "..": false, ".": false, "shop_data@": false, strings.Repeat("a", 300): false,
+	} {
+		if said, accepted := w.deploy(name); accepted != valid {
+			t.Errorf("%.20s is accepted: %v; %s", name, accepted, said)
+		}
+	}
+}
+
+func TestDeployNeedsNodes(t *testing.T) {
+	w := newWorld(t)
+	w.set(func(n *api.Node) { n.Role = api.RoleWorker }, "c")
+	if said, accepted := w.deploy("shop_data"); !accepted || !strings.Contains(said, "three managers") {
+		t.Errorf("with two managers: %v; %s", accepted, said)
+	}
+	w.set(func(n *api.Node) { n.Info.MirrorLacks = "nbdfuse" }, "a")
+	w.set(func(n *api.Node) { n.Info.Features = nil }, "c")
+	if said, accepted := w.deploy("shop_data"); accepted || !strings.Contains(said, "a lacks nbdfuse; c runs an older version") {
+		t.Errorf("with one node that has the engine: %v; %s", accepted, said)
+	}
+}
