@@ -59,6 +59,12 @@ func TestUpdates(t *testing.T) {
 			open.mustWork(t, "before this step")
 			start := time.Now()
 			load := c.startCrowd(t, askEach)
+			defer func() {
+				if t.Failed() { // a front door logs why it has answered with an error
+					out, err := c.Orch(t.Context(), "n1", "service", "logs", "--tail", "10", "orch-http")
+					t.Logf("the front doors: %v\n%s", err, out)
+				}
+			}()
 			defer load.noFailures(t, start)
 			step.run(t)
 			c.settle(t)
