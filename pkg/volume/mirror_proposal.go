@@ -25,8 +25,8 @@ type Proposal struct {
 type ProposalKind string
 
 const (
-	// Mount and GoAlone mark the second copy as stale, and begin a join of Mirror.Next. The primary acknowledges
-	// writes alone only after one of them.
+	// Mount and GoAlone mark the second copy as stale, and begin a join of Mirror.Next. The primary needs one of these
+	// two proposals before it acknowledges a write without the second copy.
 	Mount   ProposalKind = "mount"
 	GoAlone ProposalKind = "alone"
 	EndJoin ProposalKind = "current" // the second copy is filled, and flushes wait for it

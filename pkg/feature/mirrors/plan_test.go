@@ -68,7 +68,7 @@ func TestMissingCopy(t *testing.T) {
 	w.set(ready, "b")
 	w.has("data", "b=a next:c")
 	w.propose("data", "b", volume.Proposal{Kind: volume.Fail, Why: "its copy is missing"})
-	w.has("data", "b=a next:c mount") // both have failed, so a stays what it is
+	w.has("data", "b=a next:c mount") // both nodes have failed, so the leader does not promote node a
 	w.now = w.now.Add(faultMemory / 2)
 	w.propose("data", "b", volume.Proposal{Kind: volume.Fail, Why: "its copy is still missing"})
 	w.now = w.now.Add(faultMemory / 2)

@@ -22,7 +22,7 @@ const (
 	rest    = "/?rest_route=/wp/v2/"
 )
 
-// blog is the browser of WordPress's author, who comments and uploads.
+// blog is a WordPress client that posts comments and uploads files.
 type blog struct {
 	cuts    int
 	outages figures.Spread

@@ -31,7 +31,7 @@ const (
 	mariaRoot = "/var/cache/orch-tests/roots/mariadb/root"
 )
 
-// app writes numbered rows all the time, and remembers those that were acknowledged.
+// app is a client that keeps writing numbered rows, and records the acknowledged numbers.
 type app struct {
 	name string
 	// prepare makes the first data. server returns a command that has its socket in the directory sockets.
