@@ -188,8 +188,9 @@ func testResetByTheProgram(t *testing.T, c *cluster) {
 		if answer, err := ask(conn, "echo hello"); err != nil || answer != "hello" {
 			t.Fatalf("%q, %v", answer, err)
 		}
-		c.apply()
+		// The client's acknowledgement may be late, and get the reset before the next question does.
 		before := c.nodes[0].stats().Verdicts["answered-reset"].Packets
+		c.apply()
 		if _, err := ask(conn, "echo anybody?"); !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
 			t.Errorf("%s to %s: %v, want a reset; verdicts %v", way.from.name, way.to, err, nonZero(c.nodes[0]))
 		}
