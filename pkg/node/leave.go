@@ -57,7 +57,7 @@ func (b *base) removeTasks(ctx context.Context, self identity.Self, purge bool) 
 		return err
 	}
 	defer func() { _ = engine.Close() }()
-	err = errors.Join(engine.Purge(ctx), mirrors.Release(ctx, b.mirrorHost(), engine), os.RemoveAll(fenceDir(b.RunDir)), b.removeSockets())
+	err = errors.Join(engine.Purge(ctx), mirrors.NewKeeper(mirrors.Config{Host: b.mirrorHost(), Engine: engine}).Release(ctx), os.RemoveAll(fenceDir(b.RunDir)), b.removeSockets())
 	if err == nil {
 		err = engine.Images.RemovePrograms(ctx)
 	}

@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
+	"os"
 	"strings"
 	"sync"
 	"time"
@@ -12,6 +14,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/mirror"
 	"github.com/orch-dev/orch/pkg/rpc"
+	"github.com/orch-dev/orch/pkg/tree"
 	"github.com/orch-dev/orch/pkg/volume"
 	"github.com/orch-dev/orch/pkg/wait"
 )
@@ -40,9 +43,46 @@ type Engine interface {
 	EndTask(ctx context.Context, id api.TaskID) error
 }
 
+// Machine is a Keeper's access to copies and directories. tests/model replaces it.
+type Machine struct {
+	Names                       func() []string
+	Volume                      func(name string) Copy
+	CopyContent                 func(ctx context.Context, from, to string) error
+	Usage                       func(ctx context.Context, dir string) (int64, error)
+	Free                        func(dir string) (int64, error)
+	Empty                       func(dir string) (bool, error)
+	Lstat                       func(path string) (os.FileInfo, error)
+	Rename                      func(from, to string) error
+	Remove, RemoveAll, SyncName func(path string) error
+}
+
+// Copy has the methods of mirror.Volume.
+type Copy interface {
+	Note() (api.MirrorCopy, error)
+	SetNote(api.MirrorCopy) error
+	Size() int64
+	Reserve(size int64) error
+	Format(ctx context.Context, size int64) error
+	Check() error
+	Open(ctx context.Context, use func(dir string) error) error
+	Retire(suffix string) (*mirror.Volume, error)
+	Remove() error
+	Start(context.Context, mirror.Config) error
+	Status() (mirror.Status, error)
+	GoAlone(epoch uint64) error
+	Link(epoch uint64, purpose mirror.Purpose, socket *os.File, key []byte) error
+	Stop() error
+	Fault() string
+	Clear(context.Context) error
+	Idle() bool
+	Compare(context.Context, io.ReadWriter) (bool, error)
+	ServeSums(io.ReadWriter) error
+}
+
 // Keeper makes a node's copies follow their records. It keeps nothing that a later daemon would need.
 type Keeper struct {
 	Config
+	Machine  Machine
 	mu       sync.Mutex
 	copies   map[string]*kept
 	starting map[string]int // tasks that are being started, by volume
@@ -50,14 +90,18 @@ type Keeper struct {
 
 // NewKeeper returns a Keeper.
 func NewKeeper(cfg Config) *Keeper {
-	return &Keeper{Config: cfg, copies: map[string]*kept{}, starting: map[string]int{}}
+	return &Keeper{Config: cfg, copies: map[string]*kept{}, starting: map[string]int{}, Machine: Machine{
+		Names: cfg.Host.Names, Volume: func(name string) Copy { return cfg.Host.Volume(name) }, CopyContent: copyContent, Usage: tree.Usage, Free: tree.Free,
+		Empty: tree.Empty, Lstat: os.Lstat, Rename: os.Rename, Remove: os.Remove, RemoveAll: os.RemoveAll, SyncName: tree.SyncName,
+	}}
 }
 
 // kept is the node's part of one mirror. Each step holds mu.
 type kept struct {
 	*Keeper
-	*mirror.Volume
-	mu      sync.Mutex
+	Copy
+	Name    string
+	mu      wait.Mutex     // held across calls of other nodes
 	verdict volume.Verdict // the last one, which may be newer than the view
 	primary primaryState
 }
@@ -72,7 +116,7 @@ const (
 func (k *Keeper) Run(ctx context.Context) error {
 	var loops sync.WaitGroup
 	defer loops.Wait()
-	names := k.Host.Names()
+	names := k.Machine.Names()
 	wait.Until(ctx, k.ViewChanged, func() bool {
 		view := k.View()
 		if view == nil || view.Cluster == nil {
@@ -81,7 +125,7 @@ func (k *Keeper) Run(ctx context.Context) error {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		for _, name := range append(names, api.SortedKeys(api.Mirrors.Encoded(view))...) {
-			if c := (&kept{Keeper: k, Volume: k.Host.Volume(name)}); k.copies[name] == nil {
+			if c := (&kept{Keeper: k, Copy: k.Machine.Volume(name), Name: name}); k.copies[name] == nil {
 				k.copies[name] = c
 				loops.Go(func() { c.run(ctx, &loops) })
 			}
@@ -101,7 +145,7 @@ var (
 // run takes steps until neither a record nor a copy is left.
 func (c *kept) run(ctx context.Context, loops *sync.WaitGroup) {
 	if strings.Contains(c.Name, mirror.RetiredMark) {
-		c.unfoldRetired(ctx, c.Volume)
+		c.unfoldRetired(ctx, c.Name)
 		return
 	}
 	for failures, said := 0, ""; ctx.Err() == nil; {
@@ -267,12 +311,12 @@ func (k *Keeper) Start(ctx context.Context, t *api.Task, start func(context.Cont
 func (k *Keeper) serves(name string) bool {
 	m, err := api.Mirrors.Get(k.View(), name)
 	if m == nil {
-		return err == nil && k.Host.Volume(name).Size() == 0 && !k.comesBack(name)
+		return err == nil && k.Machine.Volume(name).Size() == 0 && !k.comesBack(name)
 	}
 	if m.Primary.Node != k.Node || m.Order != "" || m.Mounted != m.MirrorSpec {
 		return false
 	}
-	v := k.Host.Volume(name)
+	v := k.Machine.Volume(name)
 	if note, _ := v.Note(); note.ID != m.ID || !note.Primary {
 		return false
 	}
@@ -295,9 +339,9 @@ func (c *kept) unused(ctx context.Context) (bool, error) {
 }
 
 // Release ends all processes of a node that has left its cluster. The copies stay.
-func Release(ctx context.Context, host *mirror.Host, engine Engine) (err error) {
-	for _, name := range host.Names() {
-		c := &kept{Keeper: &Keeper{Config: Config{Host: host, Engine: engine}}, Volume: host.Volume(name)}
+func (k *Keeper) Release(ctx context.Context) (err error) {
+	for _, name := range k.Machine.Names() {
+		c := &kept{Keeper: k, Copy: k.Machine.Volume(name), Name: name}
 		if note, _ := c.Note(); note.Primary && c.Stop() == nil {
 			wait.Poll(ctx, look, func() bool { status, err := c.Status(); return err != nil || status.State == mirror.Broken })
 		}

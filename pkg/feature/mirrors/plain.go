@@ -30,7 +30,7 @@ func (c *kept) make(ctx context.Context, m *api.Mirror, old api.MirrorCopy) (not
 		err = errors.Join(c.SetNote(note), c.Format(ctx, m.Size))
 	}
 	if err == nil {
-		err = c.Open(ctx, func(top string) error { return copyContent(ctx, plain, filepath.Join(top, contentDir)) })
+		err = c.Open(ctx, func(top string) error { return c.Machine.CopyContent(ctx, plain, filepath.Join(top, contentDir)) })
 	}
 	if note.Whole = err == nil; err != nil {
 		_ = c.Remove() // it only takes room
@@ -49,19 +49,19 @@ func copyContent(ctx context.Context, from, to string) error {
 
 // setAside removes a volume's plain content, which its mirror would hide. Files go to a new volume.
 func (c *kept) setAside(ctx context.Context, content string) error {
-	switch empty, err := tree.Empty(content); {
+	switch empty, err := c.Machine.Empty(content); {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
 		return err
 	case empty:
-		return os.Remove(content)
+		return c.Machine.Remove(content)
 	}
 	aside, err := c.Engine.CreateVolume(ctx, c.Name+"_plain-"+date(), "", nil)
 	if err == nil {
-		err = errors.Join(os.Remove(aside), os.Rename(content, aside))
+		err = errors.Join(c.Machine.Remove(aside), c.Machine.Rename(content, aside))
 	}
-	return errors.Join(err, tree.SyncName(aside), tree.SyncName(content))
+	return errors.Join(err, c.Machine.SyncName(aside), c.Machine.SyncName(content))
 }
 
 // removeShell removes the engine's volume if it has no content: only a mirror was mounted there.
@@ -69,22 +69,22 @@ func (c *kept) removeShell(ctx context.Context) error {
 	content, err := c.Engine.VolumePath(ctx, c.Name)
 	if api.CodeOf(err) == api.CodeNotFound {
 		return nil
-	} else if _, missing := os.Lstat(content); err != nil || !errors.Is(missing, fs.ErrNotExist) {
+	} else if _, missing := c.Machine.Lstat(content); err != nil || !errors.Is(missing, fs.ErrNotExist) {
 		return err
 	}
 	return c.Engine.RemoveVolume(ctx, c.Name)
 }
 
 // unfold copies the files of an image to a plain volume, in place of its content.
-func (c *kept) unfold(ctx context.Context, from *mirror.Volume, name, stack string) error {
+func (c *kept) unfold(ctx context.Context, from Copy, name, stack string) error {
 	content, err := c.Engine.CreateVolume(ctx, name, stack, nil)
 	if err != nil {
 		return err
 	}
 	next := filepath.Join(filepath.Dir(content), "orch-unfold")
-	defer os.RemoveAll(next)
-	if err = errors.Join(os.RemoveAll(next), from.Clear(ctx)); err == nil {
-		err = from.Open(ctx, func(top string) error { return copyContent(ctx, filepath.Join(top, contentDir), next) })
+	defer c.Machine.RemoveAll(next)
+	if err = errors.Join(c.Machine.RemoveAll(next), from.Clear(ctx)); err == nil {
+		err = from.Open(ctx, func(top string) error { return c.Machine.CopyContent(ctx, filepath.Join(top, contentDir), next) })
 	}
 	if err == nil {
 		err = c.setAside(ctx, content)
@@ -92,7 +92,7 @@ func (c *kept) unfold(ctx context.Context, from *mirror.Volume, name, stack stri
 	if err != nil {
 		return err
 	}
-	return errors.Join(os.Rename(next, content), tree.SyncName(content), from.Clear(ctx))
+	return errors.Join(c.Machine.Rename(next, content), c.Machine.SyncName(content), from.Clear(ctx))
 }
 
 // end carries out api.MirrorUnfold or api.MirrorDelete. A restore does without a copy that is missing.
@@ -109,7 +109,7 @@ func (c *kept) end(ctx context.Context, m *api.Mirror, note api.MirrorCopy) erro
 			}
 			return err
 		case err == nil:
-			err = c.unfold(ctx, c.Volume, c.Name, m.Stack)
+			err = c.unfold(ctx, c.Copy, c.Name, m.Stack)
 		}
 		if err != nil {
 			return c.fail(ctx, m, err)
@@ -138,7 +138,7 @@ func (c *kept) retire(ctx context.Context, note api.MirrorCopy, nameIsFree bool,
 	}
 	retired, err := c.Retire(suffix)
 	if err == nil {
-		loops.Go(func() { c.unfoldRetired(ctx, retired) })
+		loops.Go(func() { c.unfoldRetired(ctx, retired.Name) })
 	}
 	return err
 }
@@ -147,12 +147,12 @@ func date() string { return time.Now().UTC().Format("20060102-150405") }
 
 // comesBack reports whether a retired copy is about to become the volume with this name.
 func (k *Keeper) comesBack(name string) bool {
-	return k.Host.Volume(name+mirror.RetiredMark).Size() > 0
+	return k.Machine.Volume(name+mirror.RetiredMark).Size() > 0
 }
 
 // unfoldRetired tries until it succeeds.
-func (c *kept) unfoldRetired(ctx context.Context, v *mirror.Volume) {
-	name := strings.Replace(v.Name, mirror.RetiredMark, "", 1)
+func (c *kept) unfoldRetired(ctx context.Context, retired string) {
+	v, name := c.Machine.Volume(retired), strings.Replace(retired, mirror.RetiredMark, "", 1)
 	wait.Poll(ctx, faultMemory, func() bool {
 		err := c.unfold(ctx, v, name, "")
 		if err == nil {

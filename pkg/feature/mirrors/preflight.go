@@ -15,7 +15,6 @@ import (
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/rpc"
-	"github.com/orch-dev/orch/pkg/tree"
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
@@ -35,15 +34,15 @@ const (
 )
 
 func (k *Keeper) room(ctx context.Context, req *api.VolumeNames) (*room, error) {
-	free, err := tree.Free(filepath.Dir(k.Host.StateDir))
+	free, err := k.Machine.Free(filepath.Dir(k.Host.StateDir))
 	r := &room{Free: free - reserve, Data: map[string]int64{}}
 	for _, name := range req.Names {
 		dir, missing := k.Engine.VolumePath(ctx, name)
 		if missing != nil {
 			continue
 		}
-		used, failed := tree.Usage(ctx, dir)
-		plain, _ := tree.Free(filepath.Dir(filepath.Dir(dir)))
+		used, failed := k.Machine.Usage(ctx, dir)
+		plain, _ := k.Machine.Free(filepath.Dir(filepath.Dir(dir)))
 		if r.FreePlain = plain - reserve; failed == nil {
 			r.Data[name] = used
 		} else if !errors.Is(failed, fs.ErrNotExist) {

@@ -151,7 +151,7 @@ func (c *kept) mount(ctx context.Context, m *api.Mirror) error {
 		}
 	}
 	if err = c.setAside(ctx, content); err == nil {
-		err = c.Volume.Start(ctx, mirror.Config{Epoch: m.Epoch, MountPoint: filepath.Dir(content), SelfFlush: m.SelfFlush})
+		err = c.Copy.Start(ctx, mirror.Config{Epoch: m.Epoch, MountPoint: filepath.Dir(content), SelfFlush: m.SelfFlush})
 	}
 	return c.fail(ctx, m, err)
 }
@@ -194,7 +194,7 @@ func (c *kept) invite(ctx context.Context, m *api.Mirror) {
 	for _, purpose := range []mirror.Purpose{mirror.Fill, mirror.Leg} {
 		conn, err := c.call(ctx, m, visit{Link: purpose, Size: c.Size()})
 		if err == nil {
-			err = passOn(conn, c.Volume, m.Epoch, purpose)
+			err = passOn(conn, c.Copy, m.Epoch, purpose)
 		}
 		if err != nil {
 			p.refused = err.Error()

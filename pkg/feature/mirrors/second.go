@@ -78,7 +78,7 @@ func send[T visit | reply](to io.Writer, value T) error {
 }
 
 // passOn gives a connection to a copy's process.
-func passOn(conn rpc.MirrorConn, v *mirror.Volume, epoch uint64, purpose mirror.Purpose) error {
+func passOn(conn rpc.MirrorConn, v Copy, epoch uint64, purpose mirror.Purpose) error {
 	defer conn.Close()
 	socket, key, err := conn.Detach()
 	if err != nil {
@@ -104,7 +104,7 @@ func (k *Keeper) ServeMirror(ctx context.Context, from api.NodeID, conn rpc.Mirr
 	switch err = send(conn, reply{}); {
 	case err != nil:
 	case v.Link != "":
-		err = passOn(conn, c.Volume, v.Epoch, v.Link)
+		err = passOn(conn, c.Copy, v.Epoch, v.Link)
 	case v.Compare:
 		defer context.AfterFunc(ctx, func() { conn.Close() })()
 		err = c.ServeSums(conn)
@@ -165,7 +165,7 @@ func (c *kept) beginJoin(ctx context.Context, m *api.Mirror, old api.MirrorCopy,
 	if err := c.Reserve(size); err != nil {
 		return err
 	}
-	return c.Volume.Start(ctx, mirror.Config{Epoch: m.Epoch})
+	return c.Copy.Start(ctx, mirror.Config{Epoch: m.Epoch})
 }
 
 // stepDown unmounts the volume on a node that was the primary.
