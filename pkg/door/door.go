@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -72,15 +73,17 @@ func (d *Door) Apply(ctx context.Context, plan *api.DoorPlan) error {
 	for _, s := range change.Plan.Services {
 		services[s.Name] = s
 	}
-	var left []*target
-	for key, p := range d.pools {
-		if s, changed := services[key.service]; changed {
-			left = append(left, p.update(s)...)
-		}
-	}
+	pools := d.pools
 	var unused map[poolKey]*pool
 	if len(change.Routes) > 0 {
 		unused = d.replacePools(plan)
+	}
+	var left []*target
+	for key, p := range pools {
+		if s, changed := services[key.service]; changed {
+			p.unrouted = unused[key] != nil
+			left = append(left, p.update(s)...)
+		}
 	}
 	next := d.newTable(plan, d.table.Load(), change.Routes)
 	if change.Blocked != nil {
@@ -101,7 +104,7 @@ func (d *Door) Apply(ctx context.Context, plan *api.DoorPlan) error {
 
 // replacePools makes the pools that a plan's routes need, and returns those that no route needs any more.
 func (d *Door) replacePools(plan *api.DoorPlan) (unused map[poolKey]*pool) {
-	unused, d.pools = d.pools, make(map[poolKey]*pool, len(d.pools))
+	unused, d.pools = maps.Clone(d.pools), make(map[poolKey]*pool, len(d.pools))
 	var services map[string]api.DoorService // of the plan, once a pool is new
 	for i := range plan.Routes {
 		key := poolOf(&plan.Routes[i])

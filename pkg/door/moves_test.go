@@ -24,3 +24,22 @@ func TestRouteMovesDuringRequest(t *testing.T) {
 		}
 	}
 }
+
+// The plan that changes a route's port says where the tasks listen for the new port only.
+func TestPortChangesDuringRequest(t *testing.T) {
+	old, draining := task(t, "old", named("old")), task(t, "draining", named("draining"))
+	f := start(t, old, draining)
+	before := f.table.Load()
+	const newPort = 3000
+	// Another server stands in for port 80 itself, which is not the test's.
+	old.Ports, draining.Draining = map[uint16]uint16{newPort: old.Ports[80], 80: task(t, "", named("port 80")).Ports[80]}, true
+	next := planFor(old, draining)
+	next.Routes[0].Port = newPort
+	f.apply(next)
+	f.table.Store(before)
+	for range 10 {
+		if status, body := get(t, f.client(), "https://example.com/"); status != http.StatusOK || body != "old" {
+			t.Fatalf("%d %q, want the old task", status, body)
+		}
+	}
+}

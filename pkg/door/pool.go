@@ -30,6 +30,8 @@ type pool struct {
 	key     poolKey
 	members atomic.Pointer[members]
 	waiting atomic.Int64 // requests
+	// unrouted: the plan has no route for the pool, and so no ports. Its tasks keep those that they have.
+	unrouted bool
 }
 
 // members never change: update replaces them.
@@ -57,7 +59,7 @@ func (p *pool) update(service api.DoorService) (left []*target) {
 		}
 		port := cmp.Or(b.Ports[p.key.port], p.key.port)
 		addr := netip.AddrPortFrom(b.Addr, port)
-		same := func(t *target) bool { return t.task == b.Task && t.addr == addr && t.here == b.Here }
+		same := func(t *target) bool { return t.task == b.Task && (p.unrouted || t.addr == addr && t.here == b.Here) }
 		var t *target
 		if at := slices.IndexFunc(old.ready, same); at >= 0 {
 			t = old.ready[at]
