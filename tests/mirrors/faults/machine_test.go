@@ -38,6 +38,7 @@ type machine struct {
 	engine *engine
 
 	hasDaemon, unheard atomic.Bool
+	isHome             atomic.Bool // the tasks run here while the volume has no mirror
 	endDaemon          context.CancelFunc
 	daemon             sync.WaitGroup
 }
@@ -148,8 +149,8 @@ func (m *machine) keepRunning(ctx context.Context, keeper *mirrors.Keeper, view 
 			return false
 		}
 		switch record, _ := api.Mirrors.Get(view(), volumeName); {
-		case record.Primary.Node != m.id:
-		case record.Order != "":
+		case record == nil && !m.isHome.Load(), record != nil && record.Primary.Node != m.id:
+		case record != nil && record.Order != "":
 			m.engine.signal(task.ID)
 		case !m.engine.runs(task.ID):
 			attempt, cancel := context.WithTimeout(ctx, time.Second)
@@ -184,6 +185,8 @@ type engine struct {
 	dir   string
 	mu    sync.Mutex
 	tasks map[api.TaskID]context.CancelFunc
+
+	refuse atomic.Pointer[func() error] // if set, it answers CreateVolume
 }
 
 func (e *engine) content(name string) string { return filepath.Join(e.dir, name, "_data") }
@@ -196,6 +199,9 @@ func (e *engine) VolumePath(_ context.Context, name string) (string, error) {
 }
 
 func (e *engine) CreateVolume(ctx context.Context, name, _ string, _ map[string]string) (string, error) {
+	if refuse := e.refuse.Load(); refuse != nil {
+		return "", (*refuse)()
+	}
 	if path, err := e.VolumePath(ctx, name); err == nil {
 		return path, nil
 	}

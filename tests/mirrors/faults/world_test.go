@@ -139,6 +139,9 @@ func tail(log *os.File, n int) string {
 }
 
 func describe(m *api.Mirror) string {
+	if m == nil {
+		return "none"
+	}
 	return fmt.Sprintf("epoch %d, primary %s, second %s, current %t, mounted %t, next %s, order %q, faults of %v",
 		m.Epoch, m.Primary.Node, m.Second.Node, m.Current, m.Mounted == m.MirrorSpec, m.Next, m.Order, api.SortedKeys(m.Faults))
 }
