@@ -54,7 +54,7 @@ func Plan(snap *api.Snapshot, now time.Time, newID func() string) (changes []api
 			*m = api.Mirror{MirrorSpec: m.MirrorSpec, Stack: m.Stack, Cluster: snap.Cluster.Epoch}
 		}
 		if m.ID == "" {
-			m.ID = newID()
+			m.ID, changes = newID(), append(changes, volume.StatusRecords.Delete(snap, m.Volume)...)
 		}
 		p.findSides(m)
 		volume.SettleDoubt(snap, m)

@@ -145,6 +145,7 @@ func (c *kept) mount(ctx context.Context, m *api.Mirror) error {
 	if m, err = c.claim(ctx, m, volume.Proposal{Kind: volume.Mount, Mounted: m.MirrorSpec}); err != nil {
 		return err
 	}
+	c.primary.invited = 0 // a mirror that is made anew counts its epochs from 1 again
 	if c.Size() < m.Size {
 		if err := c.Reserve(m.Size); err != nil {
 			c.Log.Warn("a mirror cannot grow", "volume", c.Name, "err", err)

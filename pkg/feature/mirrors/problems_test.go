@@ -127,3 +127,14 @@ func TestGaugesAreDocumented(t *testing.T) {
 		}
 	}
 }
+
+// A mirror that is made anew counts its epochs from 1 again, so a report about the previous mirror could pass as its own.
+func TestNewMirrorHasNoOldStatus(t *testing.T) {
+	w := newWorld(t, "data")
+	w.reports(func(s *volume.MirrorStatus) { s.Filled, s.Used, s.Total = 90, 900<<20, 960<<20 })
+	w.commit(api.Mirrors.Put(w.snap, "data", &api.Mirror{MirrorSpec: w.mirror("data").MirrorSpec}))
+	w.lead()
+	if got := volume.StatusOf(w.snap, w.mirror("data")); got != (volume.MirrorStatus{}) {
+		t.Errorf("the status is %+v", got)
+	}
+}
