@@ -25,8 +25,9 @@ func CanClone(dir string) bool {
 }
 
 // Copy makes the directory to a copy of from, and flushes it. To must be missing, and nothing may write to from meanwhile.
+// Runs of zeros become holes, because an older restic fills those of a restored file.
 func Copy(ctx context.Context, from, to string) error {
-	if err := run(command(ctx, "cp", "--archive", "--no-target-directory", "--", from, to), priority.Urgent); err != nil {
+	if err := run(command(ctx, "cp", "--archive", "--sparse=always", "--no-target-directory", "--", from, to), priority.Urgent); err != nil {
 		return fmt.Errorf("copy %s: %w", from, err)
 	}
 	return Sync(to)

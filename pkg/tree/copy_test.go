@@ -1,0 +1,26 @@
+package tree
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+// An older restic restores a sparse file at its full size, which may not fit into the mirror that it came from.
+func TestCopyMakesHoles(t *testing.T) {
+	from, to := t.TempDir(), filepath.Join(t.TempDir(), "copy")
+	content := append(make([]byte, 8<<20), 'x')
+	if err := os.WriteFile(filepath.Join(from, "sparse"), content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := Copy(t.Context(), from, to); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := os.ReadFile(filepath.Join(to, "sparse")); !bytes.Equal(got, content) {
+		t.Errorf("the copy differs: %v", err)
+	}
+	if used, err := Usage(t.Context(), to); err != nil || used > 1<<20 {
+		t.Errorf("the copy takes %d bytes: %v", used, err)
+	}
+}
