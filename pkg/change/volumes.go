@@ -73,12 +73,14 @@ func (f *forecast) volumes() (uses []api.VolumeUse) {
 	for _, e := range f.events {
 		for _, c := range f.copiesOf(e.task) {
 			use := api.VolumeUse{Volume: c.volume, Anonymous: c.service != "", Node: f.hostname(c.node), Service: e.task.ServiceName}
-			switch {
-			case e.verb == api.StepStop && (used[c] || f.partial || f.opened(c, e.round)):
+			m, _ := api.Mirrors.Get(f.snap, c.volume) // the deploy's check reports the error
+			old, _ := api.Mirrors.Get(f.before, c.volume)
+			switch mirrored := m != nil && old != nil && old.Made; {
+			case e.verb == api.StepStop && (mirrored && m.Primary.Node != c.node || used[c] || f.partial || f.opened(c, e.round)):
 				continue
 			case e.verb == api.StepStop:
 				use.Fate = api.VolumeLeft
-			case use.Anonymous || existed[c] || f.before.Nodes[c.node].Info.HasVolume(c.volume):
+			case use.Anonymous || mirrored || existed[c] || f.before.Nodes[c.node].Info.HasVolume(c.volume):
 				use.Fate = api.VolumeReused
 			default:
 				use.Fate = api.VolumeEmpty

@@ -196,7 +196,8 @@ func (m *mirrored) testLostImage(t *testing.T) {
 func (m *mirrored) testDrainAndMove(t *testing.T) {
 	primary, second := m.sides(t)
 	before := m.count(t).Done
-	if plan := m.run(t, "n1", "node", "drain", "--plan", primary); !strings.Contains(plan, second) || strings.Contains(plan, "will be down") {
+	if plan := m.run(t, "n1", "node", "drain", "--plan", primary); !strings.Contains(plan, second) ||
+		strings.Contains(plan, "will be down") || strings.Contains(plan, "an empty one") || strings.Contains(plan, "stays") {
 		t.Errorf("the plan does not move the task to %s:\n%s", second, plan)
 	}
 	m.run(t, "n1", "node", "drain", primary)
