@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/tree"
 )
 
 // A copy is a directory with two files: an image of an XFS file system, and a note.
@@ -69,15 +70,7 @@ func (v *Volume) edit(name string, change func(*os.File) error) error {
 	if err := errors.Join(change(f), f.Sync(), f.Close()); err != nil || missing == nil {
 		return err
 	}
-	return errors.Join(syncDir(v.dir), syncDir(v.host.StateDir), syncDir(filepath.Dir(v.host.StateDir)))
-}
-
-func syncDir(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	return errors.Join(dir.Sync(), dir.Close())
+	return errors.Join(tree.SyncName(path), tree.SyncName(v.dir), tree.SyncName(v.host.StateDir))
 }
 
 // Size returns the size of the image; 0 if there is none.
@@ -129,17 +122,6 @@ func (v *Volume) Format(ctx context.Context, size int64) error {
 	return failure
 }
 
-// Check fails unless the disk returns the start of a file system.
-func (v *Volume) Check() error {
-	return v.scan(func(read reader) error {
-		start, err := read(0)
-		if err == nil && !bytes.HasPrefix(start, []byte("XFSB")) {
-			err = fmt.Errorf("%s is not an image of XFS", v.image())
-		}
-		return err
-	})
-}
-
 // Open mounts the image alone, while no process has it, and calls use with its top directory.
 func (v *Volume) Open(ctx context.Context, use func(dir string) error) error {
 	dir := filepath.Join(v.run, openDir)
@@ -159,7 +141,7 @@ func (v *Volume) Open(ctx context.Context, use func(dir string) error) error {
 // Retire renames the copy, whose process must have ended. So its volume can get another one.
 func (v *Volume) Retire(suffix string) (*Volume, error) {
 	retired := v.host.Volume(v.Name + RetiredMark + suffix)
-	return retired, errors.Join(os.Rename(v.dir, retired.dir), syncDir(v.host.StateDir))
+	return retired, errors.Join(os.Rename(v.dir, retired.dir), tree.SyncName(v.dir))
 }
 
 // Remove deletes the copy, whose process must have ended.

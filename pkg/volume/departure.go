@@ -21,7 +21,7 @@ func OnlyOn(copies []api.VolumeCopy, goes func(api.NodeID) bool) []api.VolumeCop
 func PlanAbandon(snap *api.Snapshot, gone func(api.NodeID) bool) (changes []api.Change) {
 	r := Read(snap)
 	for _, v := range r.All() {
-		if m := r.mirrors[v.Name]; m == nil || !InDoubt(snap, m) && !r.survives(v.Name, gone) {
+		if m := r.mirrors[v.Name]; m == nil || !InDoubt(snap, m) && (!HasSpare(snap, m) || gone(m.Second.Node)) {
 			changes = append(changes, r.giveUp(v, gone)...)
 		}
 	}
@@ -51,7 +51,12 @@ func PlanDeparture(snap *api.Snapshot, node *api.Node, fate api.VolumeFate) ([]a
 		return nil, api.Errorf(api.CodeInvalid, "unknown fate of volumes %q: use %s or %s", fate, api.VolumesAbandoned, api.VolumesAwaited)
 	}
 	r, leaves := Read(snap), func(id api.NodeID) bool { return id == node.ID }
-	only := slices.DeleteFunc(OnlyOn(r.copies(), leaves), func(c api.VolumeCopy) bool { return r.survives(c.Volume, leaves) })
+	only := slices.DeleteFunc(OnlyOn(r.copies(), leaves), func(c api.VolumeCopy) bool { return HasSpare(snap, r.mirrors[c.Volume]) })
+	for _, m := range api.Sorted(r.mirrors) {
+		if m.Current && leaves(m.Second.Node) && m.Faults[m.Primary.Node].Why != "" {
+			only = append(only, api.VolumeCopy{Volume: m.Volume, Node: node.ID, Hostname: node.Hostname, Slot: 1})
+		}
+	}
 	if len(only) > 0 && fate == api.VolumesKept {
 		return nil, api.VolumesLost(only)
 	}

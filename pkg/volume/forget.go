@@ -15,9 +15,11 @@ func PlanForget(snap *api.Snapshot, volume string) ([]api.Change, *api.ForgetVol
 		if changes, res, err := forgetUnheard(snap, *m); res != nil || err != nil {
 			return changes, res, err
 		}
-		r.giveUp(r.edit(volume), func(api.NodeID) bool { return true })
+		r.giveUp(r.edit(volume), func(id api.NodeID) bool { // the mirror may have become plain since
+			return !IsReady(snap, id) || !snap.Nodes[id].Info.HasVolume(volume) || m.Seen[id].ID != ""
+		})
 		return append(r.restartMirror(volume), r.changes()...), &api.ForgetVolumeResponse{Forgotten: []string{cmp.Or(m.Primary.Hostname, "other nodes")}}, nil
-	} else if m != nil && m.Current && IsReady(snap, m.Second.Node) {
+	} else if HasSpare(snap, m) {
 		return nil, nil, api.Errorf(api.CodeConflict, "volume %s has a current copy on %s: `orch volume move %[1]s --node %[2]s` goes on there", volume, m.Second.Hostname)
 	}
 	v := r.edit(volume)

@@ -44,9 +44,7 @@ func (r *Records) IsMirrored(name string) bool { return r.mirrors[name] != nil &
 
 // followMirrors moves the copies of mirrored volumes to their primaries.
 func (r *Records) followMirrors() {
-	if len(api.Mirrors.Encoded(r.snap)) > 0 {
-		r.mirrors, _ = api.Mirrors.All(r.snap) // tasks wait with the error: see Snapshot.HoldOn
-	}
+	r.mirrors, _ = api.Mirrors.All(r.snap) // tasks wait with the error: see Snapshot.HoldOn
 	for name, m := range r.mirrors {
 		if !m.Made {
 			continue
@@ -71,10 +69,9 @@ func (v *Volume) noteFormerPrimary(u use) {
 	}
 }
 
-// survives reports whether a mirror has a current second copy on a ready node that stays.
-func (r *Records) survives(name string, goes func(api.NodeID) bool) bool {
-	m := r.mirrors[name]
-	return m != nil && m.Current && IsReady(r.snap, m.Second.Node) && !goes(m.Second.Node) && !InDoubt(r.snap, m)
+// HasSpare reports whether a mirror's second copy can take over. m may be nil.
+func HasSpare(snap *api.Snapshot, m *api.Mirror) bool {
+	return m != nil && m.Current && IsReady(snap, m.Second.Node) && m.Faults[m.Second.Node].Why == "" && !InDoubt(snap, m)
 }
 
 // restartMirror has a volume's mirror made anew, from the plain volume that tasks would use. The nodes turn the

@@ -91,7 +91,7 @@ var rules = map[string]rule{
 	"pkg/wireguard":  {ours: []string{"pkg/api"}, outside: []string{"golang.zx2c4.com/wireguard/wgctrl", "github.com/vishvananda/netlink"}},
 	"pkg/signer":     {ours: []string{"pkg/api"}},
 	"pkg/restic":     {ours: []string{"pkg/api", "pkg/priority"}, outside: []string{"github.com/prometheus/procfs"}},
-	"pkg/mirror":     {ours: []string{"pkg/api"}},
+	"pkg/mirror":     {ours: []string{"pkg/api", "pkg/tree"}},
 	"pkg/sysctl":     {},
 	"pkg/usage":      {ours: []string{"pkg/api"}, outside: []string{"github.com/prometheus/procfs"}},
 	"pkg/tree":       {ours: []string{"pkg/api", "pkg/priority"}, outside: []string{"github.com/docker/go-units"}},

@@ -47,7 +47,7 @@ func (r *runner) awaitMirrors(ctx context.Context) error {
 
 // canSwitch reports whether a ready node has a current copy of a mirror.
 func canSwitch(snap *api.Snapshot, m *api.Mirror) bool {
-	return m != nil && m.Made && !volume.InDoubt(snap, m) && (volume.IsReady(snap, m.Primary.Node) || m.Current && volume.IsReady(snap, m.Second.Node))
+	return m != nil && m.Made && !volume.InDoubt(snap, m) && volume.IsReady(snap, m.Primary.Node) || volume.HasSpare(snap, m)
 }
 
 // checkFits refuses a backup that is too large for its volume's mirror.
@@ -75,6 +75,8 @@ func (c *catalog) withMirror(e api.VolumeEntry) []api.VolumeEntry {
 	switch {
 	case m.Second.Node == "":
 		return []api.VolumeEntry{e}
+	case !volume.IsReady(c.snap, m.Second.Node):
+		second.State, second.Mirror = api.CopyLost, "second copy"
 	case !m.Current:
 		second.State, second.Mirror = api.CopyJoining, fmt.Sprintf("second copy, %d%% filled", status.Filled)
 	}

@@ -79,8 +79,8 @@ func (c *catalog) removable(req *api.RemoveVolumeRequest, backups int) ([]*volum
 	}
 	copies := c.where(name, func(o *volumeCopy) bool { return node == nil || o.node == node.ID })
 	switch t, m := c.records.Transfer(name), c.records.Mirror(name); {
-	case node != nil && m != nil && m.Second.Node == node.ID && len(copies) == 0:
-		return nil, api.Errorf(api.CodeConflict, "node %s has the second copy of the mirror %s: drain the node to move it, or make the volume plain with `orch volume unmirror %[2]s`", node.Hostname, name)
+	case node != nil && m != nil && (m.Second.Node == node.ID && len(copies) == 0 || m.Made && m.Primary.Node == node.ID):
+		return nil, api.Errorf(api.CodeConflict, "node %s has one of the two copies of the mirror %s: drain the node to move it, keep one copy with `orch volume unmirror %[2]s`, or leave out --node to delete both", node.Hostname, name)
 	case req.Backups && node != nil:
 		return nil, api.Errorf(api.CodeInvalid, "backups belong to the volume, not to a node's copy: give --backups or --node")
 	case len(copies) > 0, backups > 0 && req.Backups:

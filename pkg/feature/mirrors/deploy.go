@@ -116,19 +116,20 @@ func (g *group) check(p *change.Plan, m *api.Mirror, asked bool) error {
 	if plain, _ := g.plainVolume(); plain != "" {
 		p.Warn("volume %s cannot fail over, because its tasks also need the plain volume %s: give that one copies: 2 too", m.Volume, plain)
 	}
-	if !asked {
-		return nil
-	}
-	if managers := len(g.snap.Managers()); managers < 3 {
+	if managers := len(g.snap.Managers()); managers < 3 && asked {
 		p.Warn("mirrored volumes need a leader to survive a lost node, and that takes three managers: the cluster has %d (see `orch node promote`)", managers)
 	}
-	if c := g.plainHome(m.Volume); !m.Made && c != nil && (!volume.IsReady(g.snap, c.Node) || !g.snap.Nodes[c.Node].Info.MayMirror()) {
-		return api.Errorf(api.CodeConflict, "volume %s has its data on %s, which is down or cannot keep mirrors: see `orch doctor`", m.Volume, c.Hostname)
+	home := g.plainHome(m.Volume)
+	if listed := g.records.Listed(m.Volume); home == nil && len(listed) > 0 { // no task has used that data yet
+		home = &volume.Copy{VolumeCopy: api.VolumeCopy{Node: listed[0], Hostname: g.snap.Nodes[listed[0]].Hostname}}
+	}
+	if asked && !m.Made && home != nil && (!volume.IsReady(g.snap, home.Node) || !g.snap.Nodes[home.Node].Info.MayMirror()) {
+		return api.Errorf(api.CodeConflict, "volume %s has its data on %s, which is down or cannot keep mirrors: see `orch doctor`", m.Volume, home.Hostname)
 	}
 	switch suitable, why := g.suitable(); {
 	case len(suitable) >= 2:
-	case m.Made: // a repair must get through while a node is missing
-		p.Warn("volume %s has no node for its second copy%s", m.Volume, why)
+	case m.Made || !asked: // a repair must get through while a node is missing
+		p.Warn("volume %s has no node to fail over to%s", m.Volume, why)
 	default:
 		return api.Errorf(api.CodeConflict, "volume %s needs two nodes that can keep a copy and run its services%s. Add a node, or see `orch doctor`", m.Volume, why)
 	}

@@ -12,7 +12,10 @@ import (
 func (w *world) deploy(volume string) (said string, accepted bool) {
 	spec := api.ServiceSpec{Name: "shop_db", Mode: api.ModeReplicated, Replicas: 1}
 	spec.Task.Image, spec.Task.Mounts = "db", []api.Mount{{Type: api.MountVolume, Source: volume, Target: "/data"}}
-	req := &api.DeployRequest{Stack: "shop", Services: []api.ServiceSpec{spec}, Mirrors: []api.MirrorSpec{{Volume: volume, Size: 1 << 30}}}
+	return w.plan(&api.DeployRequest{Stack: "shop", Services: []api.ServiceSpec{spec}, Mirrors: []api.MirrorSpec{{Volume: volume, Size: 1 << 30}}})
+}
+
+func (w *world) plan(req *api.DeployRequest) (said string, accepted bool) {
 	in := change.Input{Snapshot: w.snap, Now: w.now, NewID: func() string { return "new" }, Checks: []change.Check{checkDeploy}}
 	plan, err := change.Make(in, change.Deploy{DeployRequest: req})
 	if err != nil {
@@ -45,4 +48,27 @@ func TestDeployNeedsNodes(t *testing.T) {
 	if said, accepted := w.deploy("shop_data"); accepted || !strings.Contains(said, "a lacks nbdfuse; c runs an older version") {
 		t.Errorf("with one node that has the engine: %v; %s", accepted, said)
 	}
+}
+
+// No task has used the data yet, so only the node's list of volumes has it.
+func TestDataOnAnOlderNode(t *testing.T) {
+	w := newWorld(t)
+	w.set(func(n *api.Node) { n.Role, n.Info.Features, n.Info.Volumes = api.RoleWorker, nil, []string{"shop_data"} }, "c")
+	if said, accepted := w.deploy("shop_data"); accepted || !strings.Contains(said, "has its data on c") {
+		t.Errorf("accepted: %v; %s", accepted, said)
+	}
+}
+
+// A service of another stack binds the mirror to its primary.
+func TestPinnedReader(t *testing.T) {
+	w := newWorld(t, "data")
+	spec := api.ServiceSpec{Name: "tools_reader", Mode: api.ModeReplicated, Replicas: 1}
+	spec.Task.Image, spec.Task.Mounts = "reader", []api.Mount{{Type: api.MountVolume, Source: "data", Target: "/data", ReadOnly: true}}
+	spec.Placement.Constraints = []api.Constraint{{Key: "node.hostname", Op: api.OpEqual, Value: "a"}}
+	if said, _ := w.plan(&api.DeployRequest{Stack: "tools", Services: []api.ServiceSpec{spec}}); !strings.Contains(said, "no node to fail over to: b does not satisfy") {
+		t.Errorf("the deploy says %q", said)
+	}
+	w.commit([]api.Change{{Service: &api.Service{ID: "reader", Spec: spec}}}, nil)
+	w.lead()
+	w.tells("mirror-single", "cannot fail over: b does not satisfy")
 }

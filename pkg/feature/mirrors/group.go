@@ -51,8 +51,7 @@ func (g *group) plan() {
 	ready := !slices.ContainsFunc(g.members, func(m *api.Mirror) bool { return m.Made && !hasCurrent(m, target) || g.awaitsTransfer(m) })
 	for _, m := range g.members {
 		_, failed := m.Faults[m.Primary.Node]
-		_, secondFailed := m.Faults[m.Second.Node]
-		mayPromote := m.Current && volume.IsReady(g.snap, m.Second.Node) && !secondFailed && !volume.InDoubt(g.snap, m) && m.Order != api.MirrorDrop
+		mayPromote := volume.HasSpare(g.snap, m) && m.Order != api.MirrorDrop
 		leaves, lost := mayPromote && ready && m.Second.Node == target, !volume.IsReady(g.snap, m.Primary.Node)
 		if leaves && !isMounted(m) || mayPromote && (failed || lost && target != m.Primary.Node || g.snap.Nodes[m.Primary.Node] == nil) {
 			promote(m)

@@ -63,7 +63,6 @@ type Copy interface {
 	Size() int64
 	Reserve(size int64) error
 	Format(ctx context.Context, size int64) error
-	Check() error
 	Open(ctx context.Context, use func(dir string) error) error
 	Retire(suffix string) (*mirror.Volume, error)
 	Remove() error
@@ -206,7 +205,7 @@ func (c *kept) step(ctx context.Context, loops *sync.WaitGroup) (*api.Mirror, er
 		return m, err
 	}
 	note, err := c.Note()
-	if err != nil {
+	if err != nil && (m == nil || m.Order != api.MirrorDrop) {
 		return m, c.fail(ctx, m, err)
 	}
 	// After a recovery, a node may come back with data that is newer than the chosen copy.

@@ -51,11 +51,3 @@ func propose(ctx context.Context, m *feature.Manager, p *volume.Proposal) (*volu
 	verdict.Version.Index = index
 	return verdict, err
 }
-
-// unmirror answers `orch volume unmirror`.
-func unmirror(ctx context.Context, m *feature.Manager, name string) error {
-	if err := checkRoomToUnfold(ctx, m, name); err != nil {
-		return err
-	}
-	return m.EndMirror(ctx, name, api.MirrorUnfold)
-}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/mirror"
+	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/tree"
 	"github.com/orch-dev/orch/pkg/volume"
 	"github.com/orch-dev/orch/pkg/wait"
@@ -84,7 +85,13 @@ func (c *kept) unfold(ctx context.Context, from Copy, name, stack string) error 
 	next := filepath.Join(filepath.Dir(content), "orch-unfold")
 	defer c.Machine.RemoveAll(next)
 	if err = errors.Join(c.Machine.RemoveAll(next), from.Clear(ctx)); err == nil {
-		err = from.Open(ctx, func(top string) error { return c.Machine.CopyContent(ctx, filepath.Join(top, contentDir), next) })
+		err = from.Open(ctx, func(top string) error {
+			used, _ := c.Machine.Usage(ctx, filepath.Join(top, contentDir)) // the copying has the better error
+			if free, err := c.Machine.Free(filepath.Dir(content)); err == nil && used > free-reserve {
+				return errors.New("the engine's disk has no room for " + overview.Bytes(used))
+			}
+			return c.Machine.CopyContent(ctx, filepath.Join(top, contentDir), next)
+		})
 	}
 	if err == nil {
 		err = c.setAside(ctx, content)
@@ -95,10 +102,10 @@ func (c *kept) unfold(ctx context.Context, from Copy, name, stack string) error 
 	return errors.Join(c.Machine.Rename(next, content), c.Machine.SyncName(content), from.Clear(ctx))
 }
 
-// end carries out api.MirrorUnfold or api.MirrorDelete. A restore does without a copy that is missing.
+// end carries out api.MirrorUnfold or api.MirrorDelete. A restore does without a copy that is missing or damaged.
 func (c *kept) end(ctx context.Context, m *api.Mirror, note api.MirrorCopy) error {
 	if c.primary.ended != m.Epoch {
-		err := c.checkCopy(m, note)
+		err := c.checkCopy(ctx, m, note)
 		switch {
 		case m.Order == api.MirrorDelete:
 			err = c.removeShell(ctx)
@@ -119,7 +126,6 @@ func (c *kept) end(ctx context.Context, m *api.Mirror, note api.MirrorCopy) erro
 	if _, err := c.propose(ctx, m, volume.Proposal{Kind: volume.End}); err != nil {
 		return err
 	}
-	c.primary.ended = 0
 	return c.Remove()
 }
 
@@ -158,7 +164,7 @@ func (c *kept) unfoldRetired(ctx context.Context, retired string) {
 		if err == nil {
 			err = v.Remove()
 		}
-		c.Log.Info("turning the copy of an earlier mirror into a plain volume", "volume", name, "err", err)
+		c.Log.Warn("turning the copy of an earlier mirror into a plain volume", "volume", name, "err", err)
 		return err == nil
 	})
 }

@@ -207,3 +207,37 @@ func TestFillingVolume(t *testing.T) {
 		t.Errorf("the gauges are %+v: %v", all, err)
 	}
 }
+
+func TestFillingHidesNoOtherProblem(t *testing.T) {
+	w := newWorld(t, "data")
+	w.reports(func(s *volume.MirrorStatus) { s.Used, s.Total = 830<<20, 960<<20 })
+	w.set(down, "b", "c")
+	w.does("data", "a", volume.GoAlone)
+	if all := problems(w.snap, w.now); len(all) != 2 || all[0].Code != api.ProblemMirrorSingle || all[1].Code != api.ProblemVolumeFilling {
+		t.Errorf("the problems are %+v", all)
+	}
+}
+
+func TestOnlyGoodCopyIsNotRemovedWithoutAQuestion(t *testing.T) {
+	w := newWorld(t, "data")
+	w.set(down, "b")
+	w.propose("data", "a", volume.Proposal{Kind: volume.Fail, Why: "its copy is missing"})
+	if w.remove("b") == nil {
+		t.Error("the node with the second copy was removed")
+	}
+}
+
+// The cluster is restored to a state from before `orch volume unmirror`.
+func TestForgetKeepsThePlainVolume(t *testing.T) {
+	w := newWorld(t, "data")
+	w.stopTask()
+	w.set(func(n *api.Node) { n.Info.Volumes = []string{"data"} }, "a")
+	w.recoverWithout()
+	for _, id := range []api.NodeID{"a", "b", "c"} {
+		w.shows(id, api.MirrorCopy{})
+	}
+	changes, _, err := volume.PlanForget(w.snap, "data")
+	w.commit(changes, err)
+	w.lead()
+	w.homeIs("data", "a")
+}

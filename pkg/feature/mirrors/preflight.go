@@ -54,9 +54,6 @@ func (k *Keeper) room(ctx context.Context, req *api.VolumeNames) (*room, error) 
 
 // preflight refuses mirrors that their data does not fit in, or that the nodes' disks have no room for.
 func preflight(ctx context.Context, m *feature.Manager, req *api.DeployRequest) error {
-	if len(req.Mirrors) == 0 {
-		return nil
-	}
 	snap := m.Replica.Snapshot()
 	records, names := volume.Read(snap), &api.VolumeNames{}
 	larger := slices.DeleteFunc(slices.Clone(req.Mirrors), func(spec api.MirrorSpec) bool {
@@ -105,20 +102,21 @@ func judgeRoom(records *volume.Records, specs []api.MirrorSpec, answers []api.An
 	return problems
 }
 
-// checkRoomToUnfold refuses to stop a volume's tasks if its files would not fit into a plain volume.
-func checkRoomToUnfold(ctx context.Context, m *feature.Manager, name string) error {
+// unmirror answers `orch volume unmirror`. It stops no task if the files would not fit into a plain volume.
+func unmirror(ctx context.Context, m *feature.Manager, name string) error {
 	snap := m.Replica.Snapshot()
 	_, err := feature.Decide(ctx, m, func(snap *api.Snapshot) (*api.Empty, error) { // a repeated call may find the mirror gone
 		_, err := volume.PlanEnding(snap, name, api.MirrorUnfold)
 		return &api.Empty{}, err
 	})
-	mirror := volume.Read(snap).Mirror(name)
-	if err != nil || mirror == nil || !mirror.Made || mirror.Ending != "" || snap.Nodes[mirror.Primary.Node] == nil {
+	if old := volume.Read(snap).Mirror(name); err == nil && old != nil && old.Made && old.Ending == "" && snap.Nodes[old.Primary.Node] != nil {
+		var r *room
+		if r, err = rpc.Do(ctx, m.Peers.Node(snap.Nodes[old.Primary.Node]), callRoom, &api.VolumeNames{Names: []string{name}}); err == nil && r.Data[name] > r.FreePlain {
+			err = api.Errorf(api.CodeConflict, "the files of %s need %s on %s, beside the mirror: free some space there", name, overview.Bytes(r.Data[name]), old.Primary.Hostname)
+		}
+	}
+	if err != nil {
 		return err
 	}
-	r, err := rpc.Do(ctx, m.Peers.Node(snap.Nodes[mirror.Primary.Node]), callRoom, &api.VolumeNames{Names: []string{name}})
-	if err == nil && r.Data[name] > r.FreePlain {
-		err = api.Errorf(api.CodeConflict, "the files of %s need %s on %s, beside the mirror: free some space there", name, overview.Bytes(r.Data[name]), mirror.Primary.Hostname)
-	}
-	return err
+	return m.EndMirror(ctx, name, api.MirrorUnfold)
 }

@@ -17,6 +17,7 @@ import (
 
 // primaryState only spares work: a daemon that starts without it does the same steps.
 type primaryState struct {
+	mirror   string // the ID of the mirror whose epochs these are
 	hadUsers bool   // tasks may still run on a mount that has ended
 	ended    uint64 // the epoch whose order to end is carried out, but not yet reported
 	invited  uint64 // the epoch of the last invitation
@@ -56,6 +57,9 @@ func (c *kept) lead(ctx context.Context, m *api.Mirror, note api.MirrorCopy, loo
 	}
 	ends := m.Order != "" && (m.Order != api.MirrorMount || m.Mounted != m.MirrorSpec)
 	c.primary.obstacle = ""
+	if p := &c.primary; p.mirror != m.ID { // after a restore, the epochs count anew
+		p.mirror, p.ended, p.invited, p.refused = m.ID, 0, 0, ""
+	}
 	switch {
 	case errors.Is(err, mirror.ErrNoProcess):
 		return c.withoutProcess(ctx, m, note)
@@ -116,28 +120,29 @@ func (c *kept) withoutProcess(ctx context.Context, m *api.Mirror, note api.Mirro
 			return c.fail(ctx, m, err)
 		}
 	}
-	if err := c.checkCopy(m, note); err != nil {
-		return c.fail(ctx, m, err)
-	}
-	return c.mount(ctx, m)
+	return c.mount(ctx, m, note)
 }
 
-// checkCopy fails unless the copy has every acknowledged write. A disk may be new, or a snapshot from an earlier time.
-func (c *kept) checkCopy(m *api.Mirror, note api.MirrorCopy) error {
+// checkCopy fails unless the copy has every acknowledged write, and can be mounted. A disk may be new, or a snapshot from an earlier time.
+func (c *kept) checkCopy(ctx context.Context, m *api.Mirror, note api.MirrorCopy) error {
 	switch {
 	case note.ID != m.ID || c.Size() == 0:
 		return errors.New("its copy is missing")
 	case !note.Whole || note.Epoch < m.Since:
 		return errors.New("its copy is from an earlier time")
 	}
-	return c.Check()
+	return c.Open(ctx, func(string) error { return nil })
 }
 
 // mount mounts the mirror on the engine's directory of the volume. The content is in the mirror, so no container can start without it.
-func (c *kept) mount(ctx context.Context, m *api.Mirror) error {
-	content, err := c.Engine.CreateVolume(ctx, c.Name, m.Stack, nil) // first: the second copy stays current while the engine is away
-	if err == nil && m.Current {                                     // or if this node cannot mount its own
-		err = c.Open(ctx, func(string) error { return nil })
+// The second copy stays current while the engine is away, or if this node cannot mount its own.
+func (c *kept) mount(ctx context.Context, m *api.Mirror, note api.MirrorCopy) error {
+	content, err := c.Engine.CreateVolume(ctx, c.Name, m.Stack, nil)
+	if err == nil && m.Made { // a backup would take the engine's new, empty directory
+		err = c.setAside(ctx, content)
+	}
+	if err == nil {
+		err = c.checkCopy(ctx, m, note)
 	}
 	if err != nil {
 		return c.fail(ctx, m, err)
@@ -145,7 +150,6 @@ func (c *kept) mount(ctx context.Context, m *api.Mirror) error {
 	if m, err = c.claim(ctx, m, volume.Proposal{Kind: volume.Mount, Mounted: m.MirrorSpec}); err != nil {
 		return err
 	}
-	c.primary.invited = 0 // a mirror that is made anew counts its epochs from 1 again
 	if c.Size() < m.Size {
 		if err := c.Reserve(m.Size); err != nil {
 			c.Log.Warn("a mirror cannot grow", "volume", c.Name, "err", err)

@@ -27,44 +27,49 @@ func problems(snap *api.Snapshot, now time.Time) (found []api.Problem) {
 	}
 	for _, g := range newPlanner(snap).groups() {
 		for _, m := range g.members {
-			if code, why, do := g.problemOf(m, now); code != "" {
-				found = append(found, api.Problem{Kind: api.KindVolume, Name: m.Volume, Code: code, Why: why, Do: do})
-			}
+			found = append(found, g.problemsOf(m, now)...)
 		}
 	}
 	return found
 }
 
-// problemOf returns a mirror's worst problem, and what to do. The code is empty if all is well.
-func (g *group) problemOf(m *api.Mirror, now time.Time) (code api.ProblemCode, why, do string) {
-	if why, do := g.whyDown(m); why != "" {
-		return api.ProblemMirrorDown, why, do
+// problemsOf returns a mirror's problems, the worst first.
+func (g *group) problemsOf(m *api.Mirror, now time.Time) (found []api.Problem) {
+	add := func(code api.ProblemCode, why, do string) {
+		found = append(found, api.Problem{Kind: api.KindVolume, Name: m.Volume, Code: code, Why: why, Do: do})
 	}
 	status := volume.StatusOf(g.snap, m)
-	switch {
+	switch why, do := g.whyDown(m); {
+	case why != "":
+		add(api.ProblemMirrorDown, why, do)
+		return found
 	case !m.Made || m.Order == api.MirrorDrop:
-	case status.Total > 0 && status.Used*100 >= status.Total*fillingPercent:
-		return api.ProblemVolumeFilling, fmt.Sprintf("it is %d%% full: %s of %s", status.Used*100/status.Total, overview.Bytes(status.Used), overview.Bytes(status.Total)),
-			"raise x-orch.size in the compose file and deploy, or delete files"
-	case status.Total > 0 && status.Total < volume.MirrorCapacity(m.Size) && m.Mounted == m.MirrorSpec && m.Current && now.Sub(status.Equal) > time.Minute:
-		return api.ProblemVolumeFilling, "it could not grow to " + overview.Bytes(m.Size) + " on " + m.Primary.Hostname, "free some space on that node, and deploy with a larger size"
-	case now.Sub(status.Differed) < differenceMemory:
-		return api.ProblemMirrorDiffered, "a comparison has found different data in its two copies; orch has taken those of the primary for both",
-			"check the disks of both nodes, and the data with its program's own tools; restore a backup if it is damaged"
+		return nil
 	case !m.Current:
 		why, do = g.whySingle(m, status)
-		return api.ProblemMirrorSingle, "its only current copy is on " + m.Primary.Hostname + ": " + why, do
+		add(api.ProblemMirrorSingle, "its only current copy is on "+m.Primary.Hostname+": "+why, do)
+	case m.Next == m.Second.Node && !g.suits(g.snap.Nodes[m.Next]):
+		_, why = g.suitable()
+		add(api.ProblemMirrorSingle, "its tasks cannot fail over"+why, "change the nodes or the services' constraints, or add a node")
 	}
-	return "", "", ""
+	if status.Total > 0 && status.Used*100 >= status.Total*fillingPercent {
+		add(api.ProblemVolumeFilling, fmt.Sprintf("it is %d%% full: %s of %s", status.Used*100/status.Total, overview.Bytes(status.Used), overview.Bytes(status.Total)),
+			"raise x-orch.size in the compose file and deploy, or delete files")
+	} else if status.Total > 0 && status.Total < volume.MirrorCapacity(m.Size) && m.Mounted == m.MirrorSpec && m.Current && now.Sub(status.Equal) > time.Minute {
+		add(api.ProblemVolumeFilling, "it could not grow to "+overview.Bytes(m.Size)+" on "+m.Primary.Hostname, "free some space on that node, and deploy with a larger size")
+	}
+	if now.Sub(status.Differed) < differenceMemory {
+		add(api.ProblemMirrorDiffered, "a comparison has found different data in its two copies; orch has taken those of the primary for both",
+			"check the disks of both nodes, and the data with its program's own tools; restore a backup if it is damaged")
+	}
+	return found
 }
 
 // whyDown says why a mirror serves no task, and what to do.
 func (g *group) whyDown(m *api.Mirror) (why, do string) {
-	const wayOn = "go on from a backup with `orch volume restore %s`, or start empty with `orch volume forget %[1]s`"
-	fault, plain := m.Faults[m.Primary.Node].Why, ""
-	if name, at := g.plainVolume(); at != "" {
-		plain = name
-	}
+	const wayOn = "go on from a backup with `orch volume restore %[1]s`, or start empty with `orch volume forget %[1]s`"
+	fault, spare := m.Faults[m.Primary.Node].Why, volume.HasSpare(g.snap, m)
+	plain, plainAt := g.plainVolume()
 	switch obstacle := volume.StatusOf(g.snap, m).Obstacle; {
 	case m.Order != "" && obstacle != "":
 		return "its tasks are stopped for a change on " + m.Primary.Hostname + ", but " + obstacle, "fix that, and orch goes on"
@@ -74,18 +79,18 @@ func (g *group) whyDown(m *api.Mirror) (why, do string) {
 		if n, _ := volume.NewestCopy(g.snap, m); n != nil {
 			return why, fmt.Sprintf("join that machine again, or go on with the copy on %s, which may lack the last writes: `orch volume forget %s`", n.Hostname, m.Volume)
 		}
-		return why, fmt.Sprintf("join that machine again, or "+wayOn+". If `orch volume ls` lists a plain copy, `orch volume use %[1]s --content NAME` takes that", m.Volume)
+		return why, fmt.Sprintf("join that machine again, or "+wayOn+". That keeps a plain volume of this name; `orch volume use %[1]s --content NAME` takes another", m.Volume)
 	case fault != "" && !m.Made:
-		return "it cannot be made on " + m.Primary.Hostname + ": " + fault, "fix that, and orch tries again. Or go on with a plain volume: `orch volume unmirror " + m.Volume + "`"
-	case fault != "" && m.Current:
+		return "it cannot be made on " + m.Primary.Hostname + ": " + fault, "fix that, or raise x-orch.size if the data does not fit. Or go on with a plain volume: `orch volume unmirror " + m.Volume + "`"
+	case fault != "" && m.Current && m.Faults[m.Second.Node].Why == "":
 		return "it cannot be mounted on " + m.Primary.Hostname + ": " + fault, "bring " + m.Second.Hostname + " back, which has a current copy"
 	case fault != "":
-		return "it cannot be mounted on " + m.Primary.Hostname + ": " + fault, fmt.Sprintf("fix that, and orch tries again. Or "+wayOn, m.Volume)
+		return "it cannot be mounted on " + m.Primary.Hostname + ": " + fault, fmt.Sprintf("fix that, and orch tries again. Or try to save its files with `orch volume unmirror %s`, "+wayOn, m.Volume)
 	case !m.Made || volume.IsReady(g.snap, m.Primary.Node):
-	case m.Current && volume.IsReady(g.snap, m.Second.Node) && plain != "":
+	case spare && plainAt != "":
 		return fmt.Sprintf("node %s is down, and its tasks also need the plain volume %s there", m.Primary.Hostname, plain),
 			fmt.Sprintf("bring the node back, or go on with the current copy on %s after `orch volume restore %s` or `orch volume forget %[2]s`", m.Second.Hostname, plain)
-	case m.Current && volume.IsReady(g.snap, m.Second.Node):
+	case spare:
 		return fmt.Sprintf("node %s is down, and %s cannot run its tasks, or lacks a current copy of another of their volumes", m.Primary.Hostname, m.Second.Hostname),
 			"bring the node back, or see `orch why " + m.Second.Hostname + "`"
 	default:
@@ -121,8 +126,8 @@ func explain(snap *api.Snapshot, now time.Time, why *api.Why) {
 				continue
 			}
 			text := fmt.Sprintf("volume %s is mirrored: its primary is on %s, and a current copy on %s", m.Volume, m.Primary.Hostname, m.Second.Hostname)
-			if code, what, do := g.problemOf(m, now); code != "" {
-				text = fmt.Sprintf("volume %s is mirrored, and %s. To go on, %s", m.Volume, what, do)
+			if found := g.problemsOf(m, now); len(found) > 0 {
+				text = fmt.Sprintf("volume %s is mirrored, and %s. To go on, %s", m.Volume, found[0].Why, found[0].Do)
 			} else if !m.Made {
 				text = "volume " + m.Volume + " is mirrored, and its first copy is being made"
 			}

@@ -185,19 +185,14 @@ func (c *kept) stepDown(ctx context.Context, note api.MirrorCopy) error {
 
 // follow takes the next step of a node that is not the primary. It deletes a stale copy once two others are current.
 func (c *kept) follow(ctx context.Context, m *api.Mirror, note api.MirrorCopy) error {
-	isSecond := m.Second.Node == c.Node
-	if note.ID != "" && (m.Order == api.MirrorDrop || m.Current && !isSecond && note.Epoch < m.Epoch) {
-		if err := errors.Join(c.stepDown(ctx, note), c.unmount(ctx, api.MirrorCopy{})); err != nil {
-			return err
+	isSecond, err := m.Second.Node == c.Node, c.stepDown(ctx, note)
+	if err == nil && note.ID != "" && (m.Order == api.MirrorDrop || m.Current && !isSecond && note.Epoch < m.Epoch) {
+		if err = c.unmount(ctx, api.MirrorCopy{}); err == nil {
+			err = c.Remove()
 		}
-		if err := c.Remove(); err != nil {
-			return err
-		}
-		note = api.MirrorCopy{}
 	}
-	if m.Order == api.MirrorDrop && isSecond {
-		_, err := c.propose(ctx, m, volume.Proposal{Kind: volume.End})
-		return err
+	if m.Order == api.MirrorDrop && isSecond { // tasks do not wait for a broken disk: what stays there is retired later
+		_, err = c.propose(ctx, m, volume.Proposal{Kind: volume.End})
 	}
-	return c.stepDown(ctx, note)
+	return err
 }

@@ -3,6 +3,7 @@ package faults
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -27,6 +28,8 @@ type leader struct {
 	w      *world
 	absent atomic.Bool
 	flaky  atomic.Bool // proposals and verdicts get lost or come late, and views lag
+	// losesEnd: the verdict on the next End is lost.
+	losesEnd atomic.Bool
 
 	mu   sync.Mutex // for changes of snap
 	snap atomic.Pointer[api.Snapshot]
@@ -85,7 +88,7 @@ func (l *leader) run(ctx context.Context) {
 		}
 		if !l.absent.Load() {
 			l.commit(func(snap *api.Snapshot) []api.Change {
-				changes, _ := mirrors.Plan(snap, time.Now().Add(plannerLead), func() string { return "the-mirror" })
+				changes, _ := mirrors.Plan(snap, time.Now().Add(plannerLead), func() string { return fmt.Sprint("mirror", snap.Index) })
 				return changes
 			})
 		}
@@ -112,6 +115,10 @@ func (l *leader) judge(p *volume.Proposal) (_ *volume.Verdict, err error) {
 
 func (l *leader) propose(ctx context.Context, from *machine, p *volume.Proposal) (*volume.Verdict, error) {
 	if !from.reachesLeader() || ctx.Err() != nil {
+		return nil, errNoLeader
+	}
+	if p.Kind == volume.End && l.losesEnd.CompareAndSwap(true, false) {
+		l.judge(p)
 		return nil, errNoLeader
 	}
 	if !l.flaky.Load() {

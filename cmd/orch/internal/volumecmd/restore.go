@@ -127,7 +127,7 @@ func nextLost(cmd *cobra.Command, c *cli.Daemon, node string, done handled) (_ *
 		return nil, nil, err
 	}
 	for _, v := range res.Volumes {
-		if v.State != api.CopyLost || done.has(&v) || node != "" && v.Node != node {
+		if v.State != api.CopyLost || done.has(&v) || node != "" && v.Node != node || isMirroredElsewhere(v.Name, res.Volumes) {
 			continue
 		}
 		if len(v.UsedBy) == 0 {
@@ -142,6 +142,12 @@ func nextLost(cmd *cobra.Command, c *cli.Daemon, node string, done handled) (_ *
 		cli.PrintWarnings(cmd, []string{fmt.Sprintf("%s on %s is lost and has no backup: bring the node back, or go on without the data with `orch volume forget %[1]s`", v.Name, v.Node)})
 	}
 	return nil, slices.Compact(unused), nil
+}
+
+func isMirroredElsewhere(name string, all []api.VolumeEntry) bool {
+	return slices.ContainsFunc(all, func(v api.VolumeEntry) bool {
+		return v.Name == name && v.Mirror != "" && (v.State == api.CopyCurrent || v.State == api.CopyMirror)
+	})
 }
 
 func newUseCommand(c *cli.Daemon) *cobra.Command {
