@@ -50,6 +50,10 @@ func (g *group) plan() {
 	target := g.target()
 	ready := !slices.ContainsFunc(g.members, func(m *api.Mirror) bool { return m.Made && !hasCurrent(m, target) || g.awaitsTransfer(m) })
 	for _, m := range g.members {
+		if t := g.records.Transfer(m.Volume); t != nil && t.Phase == api.TransferInstalling && t.To == m.Second.Node && !movesBySwitch(t, m.Volume) {
+			m.Order = g.order(m, false) // after a switch, the mirror's files would replace those that are being installed
+			continue
+		}
 		_, failed := m.Faults[m.Primary.Node]
 		mayPromote := volume.HasSpare(g.snap, m) && m.Order != api.MirrorDrop
 		leaves, lost := mayPromote && ready && m.Second.Node == target, !volume.IsReady(g.snap, m.Primary.Node)
