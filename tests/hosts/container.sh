@@ -19,8 +19,10 @@ mount -t overlay -o "lowerdir=$work/disk,upperdir=$work/changes,workdir=$work/wo
 
 # Its file system for /sys lacks /sys/fs/bpf. It must be read-only: systemd would wait for
 # udev, which containers do not have.
+# Nor does it get the files of the loop devices that mirrored volumes make.
 # shellcheck disable=SC2016
-init='mount -t sysfs -o ro sysfs /sys && mount -t cgroup2 cgroup2 /sys/fs/cgroup && mount -t bpf bpf /sys/fs/bpf && exec /sbin/init "$@"'
+init='for n in $(seq 0 255); do mknod /dev/loop$n b 7 $n; done
+	mount -t sysfs -o ro sysfs /sys && mount -t cgroup2 cgroup2 /sys/fs/cgroup && mount -t bpf bpf /sys/fs/bpf && exec /sbin/init "$@"'
 status=133 # it wants to boot again
 while [ "$status" = 133 ]; do
 	ip -n "$net" link del "$name" 2>/dev/null || true # with its other end, at once
@@ -33,5 +35,6 @@ while [ "$status" = 133 ]; do
 	env SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1 SYSTEMD_NSPAWN_API_VFS_WRITABLE=network SYSTEMD_SECCOMP=0 \
 		systemd-nspawn -q --register=no --keep-unit --console=pipe --directory="$work/root" --machine="$own" \
 		--network-namespace-path="/run/netns/$own" --capability=all \
-		--bind="$work/docker:/var/lib/docker" --bind=/dev/net/tun /bin/sh -c "$init" init $arguments </dev/null || status=$?
+		--bind="$work/docker:/var/lib/docker" --bind=/dev/net/tun --bind=/dev/fuse --bind=/dev/loop-control \
+		/bin/sh -c "$init" init $arguments </dev/null || status=$?
 done

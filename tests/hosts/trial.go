@@ -22,6 +22,7 @@ var parts = []part{
 	{name: "by-hand", run: (*trial).byHand},
 	{name: "upgrade", run: (*trial).upgrade},
 	{name: "failures", run: (*trial).failures, bare: true},
+	{name: "mirrors", run: (*trial).mirrors, bare: true},
 	{name: "story", run: (*trial).story, bare: true},
 	{name: "story-upgrade", run: (*trial).storyUpgrade, bare: true},
 }
