@@ -162,7 +162,7 @@ func (c *catalog) checkAgain(t *api.Transfer, now time.Time) error {
 		if one := c.on(v.Name, v.From); one != nil && v.From != t.To {
 			group = append(group, one)
 		}
-		if there := c.on(v.Name, t.To); v.From != t.To && there != nil && there.current() && len(there.slots) > 0 && !v.Mirrored {
+		if there := c.on(v.Name, t.To); v.From != t.To && there != nil && there.current() && len(there.slots) > 0 && !c.records.IsMirrored(v.Name) {
 			return fmt.Errorf("node %s has got its own copy of %s meanwhile", t.ToName, v.Name)
 		}
 	}
