@@ -125,6 +125,24 @@ groups:
           description: '`orch volume verify {{ $labels.volume }}` tries again, and shows the error.'
           runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#backup
 
+      # Mirrored volumes. Each mount and failover is followed by a resync, with one current copy.
+      - alert: OrchMirrorSingleCopy
+        expr: max by (job, volume) (orch_mirror_current_copies and on (job, instance) orch:newest_manager) < 2
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The mirrored volume {{ $labels.volume }} has only one current copy'
+          description: 'Its tasks cannot fail over. `orch doctor` says why, or how far the resync is.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#a-node-is-down
+      - alert: OrchMirrorFilling
+        expr: max by (job, volume) (orch_mirror_used_bytes / orch_mirror_size_bytes and on (job, instance) orch:newest_manager) >= 0.85
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The mirrored volume {{ $labels.volume }} is almost full'
+          description: '{{ $value | humanizePercentage }} of it is used. Raise x-orch.size in the compose file and deploy, or delete files.'
+          runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#a-disk-is-full
+
       # Services
       - alert: OrchCrashLoop
         expr: orch:service_crash_loops > 0

@@ -44,6 +44,7 @@ const (
 	web      = `service="blog_web",stack="blog"`
 	host     = `host="example.com"`
 	volume   = `volume="blog_db",hostname="n4",id="n4",store="offsite"`
+	mirror   = `volume="blog_db"`
 	offsite  = `store="offsite"`
 	day      = 86400
 )
@@ -87,6 +88,9 @@ func healthy() samples {
 	for _, name := range []string{"backup_failures", "backup_overdue", "verify_failures"} {
 		s.on(managers, "orch_volume_"+name, volume, "0")
 	}
+	s.on(managers, "orch_mirror_current_copies", mirror, "2")
+	s.on(managers, "orch_mirror_used_bytes", mirror, "84")
+	s.on(managers, "orch_mirror_size_bytes", mirror, "100")
 	return s
 }
 
@@ -119,6 +123,8 @@ var faults = []fault{
 		s.on("n3", "orch_cluster_has_leader", "", "0")
 		s.on("n3", "orch_service_running_tasks", web, "0")
 		s.on("n3", "orch_volume_backup_overdue", volume, "1")
+		s.on("n3", "orch_mirror_current_copies", mirror, "1")
+		s.on("n3", "orch_mirror_used_bytes", mirror, "99")
 		s.on("n3", "orch_node_up", nodeLabels("n4", "worker"), "0")
 	}},
 	{name: "quorum lost", want: "OrchNoLeader OrchNodeNotScraped:n1 OrchNodeNotScraped:n2", change: func(s samples) {
@@ -165,6 +171,13 @@ var faults = []fault{
 	}},
 	{name: "volume overdue", want: "OrchVolumeBackupOverdue", change: func(s samples) { s.on(managers, "orch_volume_backup_overdue", volume, "1") }},
 	{name: "test restore", want: "OrchVolumeVerifyFailing", change: func(s samples) { s.on(managers, "orch_volume_verify_failures", volume, "2") }},
+	{name: "one current copy", want: "OrchMirrorSingleCopy", change: func(s samples) { s.on(managers, "orch_mirror_current_copies", mirror, "1") }},
+	{name: "a new mirror in its resync, without a size yet", change: func(s samples) {
+		s.on(managers, "orch_mirror_current_copies", mirror, "_x40 1x20")
+		s.on(managers, "orch_mirror_used_bytes", mirror, "0")
+		s.on(managers, "orch_mirror_size_bytes", mirror, "0")
+	}},
+	{name: "filling mirror", want: "OrchMirrorFilling", change: func(s samples) { s.on(managers, "orch_mirror_used_bytes", mirror, "85") }},
 	{name: "crash loop, and the newest manager stops reporting", want: "OrchCrashLoop", steady: true, change: func(s samples) {
 		s.on(managers, "orch_service_running_tasks", web, "0x20 2x40")
 		s.on(managers, "orch_service_crash_loops", web, "1")

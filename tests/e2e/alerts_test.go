@@ -113,7 +113,16 @@ func (p *prometheus) awaitValues(t *testing.T, want map[string]float64) {
 }
 
 // checkDashboard waits until each query of the dashboard, and each metric of the rules, has a result.
+// TestMirrorReports does that for mirrors, which not every machine can have.
 func (c *cluster) checkDashboard(t *testing.T, p *prometheus) {
+	t.Helper()
+	p.awaitResults(t, slices.DeleteFunc(packagedQueries(t), isAboutMirrors), c.visitWatched)
+}
+
+func isAboutMirrors(query string) bool { return strings.Contains(query, "orch_mirror_") }
+
+// packagedQueries returns the queries of the dashboard, and the metrics of the rules.
+func packagedQueries(t *testing.T) []string {
 	t.Helper()
 	var dashboard struct {
 		Templating struct {
@@ -139,10 +148,15 @@ func (c *cluster) checkDashboard(t *testing.T, p *prometheus) {
 		}
 	}
 	queries = append(queries, regexp.MustCompile(`\borch_\w+(\{.*?\})?`).FindAllString(readPackaged(t, "prometheus/orch-rules.yml"), -1)...)
-	queries = slices.DeleteFunc(queries, func(query string) bool { return strings.Contains(query, "5xx") }) // none has failed
+	return slices.DeleteFunc(queries, func(query string) bool { return strings.Contains(query, "5xx") }) // none has failed
+}
+
+// awaitResults waits until each query has a result. It calls visit before each attempt.
+func (p *prometheus) awaitResults(t *testing.T, queries []string, visit func() error) {
+	t.Helper()
 	variables := strings.NewReplacer("$job", "orch", "$service", ".*", "$__rate_interval", "1m")
 	awaitPrometheus(t, fmt.Sprint(len(queries), " queries have results"), func() error {
-		if err := c.visitWatched(); err != nil {
+		if err := visit(); err != nil {
 			return err
 		}
 		for ; len(queries) > 0; queries = queries[1:] {
