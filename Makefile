@@ -26,7 +26,7 @@ TEST_LOG = .cache/test.json
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help deps engine go build install uninstall dist generate check markers lint generated portable test test-windows test-quick test-times test-apps test-tools test-model test-model-faults test-raft test-faults test-data test-elections test-upgrades test-disk test-kernel test-kernels test-mirror-gate test-mirror-faults test-engines test-restics test-hosts test-story test-files test-long test-race fuzz bench demo clean-lab clean
+.PHONY: help deps engine go build install uninstall dist generate check markers lint generated portable test test-windows test-quick test-times test-apps test-tools test-model test-model-faults test-raft test-faults test-data test-elections test-upgrades test-disk test-kernel test-kernels test-mirror-gate test-mirror-faults test-mirror-cluster test-mirror-cases test-engines test-restics test-hosts test-story test-files test-long test-race fuzz bench demo clean-lab clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -131,6 +131,9 @@ test-engines: deps build ## pkg/docker, image copies and the demo on Docker Engi
 test-mirror-cluster: ROUNDS = 1-50
 test-mirror-cluster: deps ## ROUNDS (1-50) of up to three faults in a cluster whose PostgreSQL and MariaDB have mirrored volumes (root)
 	ORCH_MIRROR_ROUNDS=$(ROUNDS) $(GO) test ./tests/e2e -run '^TestMirrorFaults$$' -count=1 -timeout 24h -v
+
+test-mirror-cases: deps ## mirrored volumes with dumps, an upgrade, a restored state and a node that returns; their problems in each view (root)
+	ORCH_MIRROR_CASES=1 $(GO) test ./tests/e2e -run '^TestMirror[A-Z]' -skip '^TestMirrorFaults$$' -count=1 -timeout 1h -v $(TEST_FLAGS)
 
 test-restics: deps ## backups with the restic of Debian 12, 13 and testing, of Ubuntu 24.04, and with the programs in ORCH_RESTICS=PATH:PATH (root)
 	ORCH_EVERY_RESTIC=1 $(GO) test ./tests/stores -run '^TestEveryRestic$$' -count=1 -timeout 30m -v

@@ -20,17 +20,17 @@ import (
 	"github.com/orch-dev/orch/tests/oddtree"
 )
 
-// mirrored is the writer of testdata/backups/mirrors.yaml, on three managers.
+// mirrored is the writer of testdata/backups/mirrors.yaml.
 type mirrored struct {
 	*archive
 	off  []string          // nodes that cannot be asked
 	tree map[string]string // of the first volume
 }
 
-func newMirrored(t *testing.T) *mirrored {
+func newMirrored(t *testing.T, options lab.Options) *mirrored {
 	t.Helper()
 	needMirrors(t)
-	m := &mirrored{archive: newArchive(t, lab.Options{})}
+	m := &mirrored{archive: newArchive(t, options)}
 	m.run(t, "n1", "volume", "store", "create", "-q", "offsite", t.TempDir())
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -51,7 +51,7 @@ func needMirrors(t *testing.T) {
 // TestMirrors follows docs/guides/mirrors.md. Each step begins with two current copies.
 func TestMirrors(t *testing.T) {
 	t.Parallel()
-	m := newMirrored(t)
+	m := newMirrored(t, lab.Options{})
 	for _, step := range []struct {
 		name string
 		run  func(*testing.T)
