@@ -14,8 +14,9 @@ type electionRow struct {
 	args    string // may have $IMAGE, $STORE, $DIR, and $HOME and $SPARE for the workers with and without the volumes
 	before  string // a command that runs first, without a fault
 	// then is a command whose output must have this many lines afterwards.
-	then  string
-	lines int
+	then    string
+	lines   int
+	mirrors bool // the row is left out on a machine that cannot mirror volumes
 }
 
 var electionRows = []electionRow{
@@ -50,6 +51,8 @@ var electionRows = []electionRow{
 	{command: "notify add", args: "hook http://10.201.0.100:9/"},
 	{command: "notify rm", args: "hook"},
 
+	{command: "volume unmirror", args: "twice_data", before: "deploy -c elections-mirror.yaml twice", then: "volume ls", lines: 2, mirrors: true},
+	{command: "volume rm", args: "twice_data", before: "stack rm twice", mirrors: true},
 	{command: "volume store create", args: "offsite $STORE"},
 	{command: "volume store update", args: "offsite --env AWS_DEFAULT_REGION=us-east-1"},
 	{command: "volume backup", args: firstVolume, before: "deploy -c files.yaml shop"},
@@ -95,7 +98,7 @@ var exemptFromElections = map[string][]string{
 	},
 	"it needs every node, and names the one that does not answer":              {"image prune"},
 	"its effect is outside the cluster, and may happen twice":                  {"notify test", "http retry"},
-	"its procedure is that of another row, or has a row in TestRepeatedWrites": {"service promote", "unlock-key", "volume unmirror"},
+	"its procedure is that of another row, or has a row in TestRepeatedWrites": {"service promote", "unlock-key"},
 	"it needs a state that does not last through the faults of this test":      {"volume cancel", "volume forget", "ca finish"},
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/lab"
+	"github.com/orch-dev/orch/pkg/mirror"
 	"github.com/orch-dev/orch/tests/stores"
 )
 
@@ -74,6 +75,10 @@ func TestElections(t *testing.T) {
 	resume := func(_ context.Context, node string) error { return e.Resume(node) }
 	faults := []followFault{{name: "killed", begin: e.KillDaemon, end: e.Start}, {name: "paused", begin: pause, end: resume}, {name: "cut off", begin: e.splitOff, end: e.rejoin}}
 	for _, row := range electionRows {
+		if row.mirrors && mirror.Lacks() != "" {
+			t.Logf("orch %s is left out: mirrored volumes need %s", row.command, mirror.Lacks())
+			continue
+		}
 		if row.before != "" {
 			e.do(t, nil, words(row.before)...)
 		}
