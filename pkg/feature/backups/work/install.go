@@ -86,6 +86,10 @@ func (w *Worker) installation(ctx context.Context, v api.Install) (*installation
 			return nil, err
 		}
 	}
+	if _, err := in.on.Inode(in.dirs[v.Volume]); in.dirs[v.Volume] != "" && errors.Is(err, fs.ErrNotExist) { // only a mirror was mounted there
+		delete(in.dirs, v.Volume)
+		return in, w.Engine.RemoveVolume(ctx, v.Volume)
+	}
 	return in, nil
 }
 
@@ -101,7 +105,7 @@ func (w *Worker) hasBegun(ctx context.Context, req *api.InstallRequest) bool {
 	})
 }
 
-// checkInstall finds out what is left to do, and changes nothing.
+// checkInstall finds out what is left to do, and changes no content.
 func (w *Worker) checkInstall(ctx context.Context, req *api.InstallRequest) ([]*installation, error) {
 	var installations []*installation
 	var changing []string

@@ -80,6 +80,13 @@ func TestInstallContinuesAfterAStopAtEveryStep(t *testing.T) {
 	}
 }
 
+// A node that loses its state directory keeps the engine's volume on which a mirror was mounted.
+func TestInstallReplacesAVolumeWithoutADirectory(t *testing.T) {
+	w, e, req := installable(t)
+	succeed(t, os.Remove(e.dir("empty")))
+	wantInstalled(t, w, e, req)
+}
+
 func TestInstallRequestsAtTheSameTime(t *testing.T) {
 	w, e, req := installable(t)
 	var calls sync.WaitGroup
