@@ -111,7 +111,9 @@ func unmirror(ctx context.Context, m *feature.Manager, name string) error {
 	})
 	if old := volume.Read(snap).Mirror(name); err == nil && old != nil && old.Made && old.Ending == "" && snap.Nodes[old.Primary.Node] != nil {
 		var r *room
-		if r, err = rpc.Do(ctx, m.Peers.Node(snap.Nodes[old.Primary.Node]), callRoom, &api.VolumeNames{Names: []string{name}}); err == nil && r.Data[name] > r.FreePlain {
+		if r, err = rpc.Do(ctx, m.Peers.Node(snap.Nodes[old.Primary.Node]), callRoom, &api.VolumeNames{Names: []string{name}}); err != nil {
+			err = api.Errorf(api.CodeConflict, "the mirror %s is not available on %s: %v", name, old.Primary.Hostname, err)
+		} else if r.Data[name] > r.FreePlain {
 			err = api.Errorf(api.CodeConflict, "the files of %s need %s on %s, beside the mirror: free some space there", name, overview.Bytes(r.Data[name]), old.Primary.Hostname)
 		}
 	}
