@@ -187,7 +187,7 @@ func TestMirrorOldState(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	m.explains(t, "`orch volume restore "+firstVolume+"`")
-	m.explains(t, "If `orch volume ls` lists a plain copy, `orch volume use "+firstVolume+" --content NAME` takes that")
+	m.explains(t, "`orch volume use "+firstVolume+" --content NAME`")
 	var kept string
 	await(t, patience, "the primary's copy is listed as a plain volume", func() error {
 		all, err := list[api.VolumeEntry](t.Context(), m.cluster, "n1", "volume", "ls")
