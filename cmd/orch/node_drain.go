@@ -184,6 +184,9 @@ func awaitEmpty(cmd *cobra.Command, c *cli.Daemon, node string) error {
 			return !isOnNode(t) || t.Status.Removed || t.Status.State == api.TaskPending
 		})
 		if len(list) == 0 {
+			if line, err := volumecmd.MirrorsLeft(cmd, c, node); line != "" || err != nil {
+				return line, false, err
+			}
 			warnOrphans(cmd, all)
 			return node + " is empty", true, nil
 		}

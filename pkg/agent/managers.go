@@ -31,6 +31,7 @@ type Directory struct {
 
 	mu        sync.Mutex
 	home      string // address of the node's own API if it is a manager, else ""
+	via       string // the manager that took the last report in place of home, else ""
 	detours   int    // reports that home could not forward
 	addrs     []string
 	current   string
@@ -113,6 +114,8 @@ func (d *Directory) Report(ctx context.Context, report *api.Report) (*api.Report
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout) // for both tries: the other manager may be dead
 	defer cancel()
 	addr, atHome := d.reportTo()
+	via := ""
+	defer func() { d.mu.Lock(); d.via = via; d.mu.Unlock() }()
 	res, err := d.send(ctx, addr, report)
 	if err == nil || answered(err) {
 		return res, err
@@ -121,6 +124,7 @@ func (d *Directory) Report(ctx context.Context, report *api.Report) (*api.Report
 		d.leave(addr)
 	} else if other, found := d.detour(); found {
 		if res, err := d.send(ctx, other, report); err == nil || answered(err) {
+			via = other
 			return res, err
 		}
 	}
@@ -148,8 +152,9 @@ func (d *Directory) reportTo() (addr string, atHome bool) {
 
 // Reporting returns a client of the manager that gets the node's reports.
 func (d *Directory) Reporting() *rpc.Client {
-	addr, _ := d.reportTo()
-	return d.peers.Manager(addr)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.peers.Manager(cmp.Or(d.via, d.home, d.current))
 }
 
 // detour selects the other managers in turn: those that are alive according to gossip, if there are any.

@@ -10,6 +10,8 @@ type Prospect struct {
 	Crowded bool
 	// Bound: the task is refused, and needs a volume on the running task's node.
 	Bound bool
+	// Follows: the task is refused, but a node would take it once its mirrors are there.
+	Follows bool
 }
 
 // AwaitsRoom starts the Task.Reason of a task that is replaced once other tasks have made room. It is stored.

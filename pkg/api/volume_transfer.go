@@ -82,6 +82,7 @@ type TransferVolume struct {
 	Copied time.Time `json:"copied,omitzero"`
 	// Mirrored: the volume is a mirror, and moves by a switch to a second copy on the target.
 	Mirrored bool `json:"mirrored,omitempty"`
+	InMirror bool `json:"inMirror,omitempty"` // the previous content is in a mirror
 
 	Backup *VolumeBackup `json:"backup,omitempty"` // of a restore
 	// Staged is the volume on the target that has the next content. Empty: the target's own copy is used.

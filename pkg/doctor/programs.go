@@ -2,20 +2,15 @@ package doctor
 
 // programs reports on restic and rsync. A missing restic is a fault only in a cluster with a store. A missing rsync
 // never is, because only a move needs it, and says so. The engine of mirrors matters only in a cluster with one.
-func programs(f *node) []Finding {
+func programs(f *node) (found []Finding) {
 	p := f.Programs
 	if p == nil {
 		return nil
 	}
 	if p.Mirrors && p.MirrorLacks != "" {
-		return append(backupPrograms(f), bad(Warn, "`apt install qemu-utils qemu-system-common libnbd-bin xfsprogs` or `dnf install qemu-img nbdfuse xfsprogs`",
+		found = append(found, bad(Warn, "`apt install qemu-utils qemu-system-common libnbd-bin xfsprogs` or `dnf install qemu-img nbdfuse xfsprogs`",
 			"this node cannot keep mirrored volumes: it lacks %s", p.MirrorLacks))
 	}
-	return backupPrograms(f)
-}
-
-func backupPrograms(f *node) []Finding {
-	p := f.Programs
 	rsync := "rsync is installed"
 	if !p.Rsync {
 		rsync = "rsync is not installed, so volumes cannot move to or from this node"
@@ -26,11 +21,11 @@ func backupPrograms(f *node) []Finding {
 	}
 	switch {
 	case p.Restic == "" && f.hasStores:
-		return []Finding{bad(Warn, fix, "%s, so this node cannot back up or restore volumes; %s", noRestic, rsync)}
+		return append(found, bad(Warn, fix, "%s, so this node cannot back up or restore volumes; %s", noRestic, rsync))
 	case p.Restic == "":
-		return []Finding{ok("%s, and only backups of volumes need it; %s", noRestic, rsync)}
+		return append(found, ok("%s, and only backups of volumes need it; %s", noRestic, rsync))
 	case p.FillsHoles:
-		return []Finding{ok("restic %s restores sparse files at their full size (0.15 keeps the holes); %s", p.Restic, rsync)}
+		return append(found, ok("restic %s restores sparse files at their full size (0.15 keeps the holes); %s", p.Restic, rsync))
 	}
-	return []Finding{ok("restic %s; %s", p.Restic, rsync)}
+	return append(found, ok("restic %s; %s", p.Restic, rsync))
 }

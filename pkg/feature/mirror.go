@@ -23,8 +23,8 @@ func (m *Manager) EndMirror(ctx context.Context, name string, ending api.MirrorO
 	return m.Replica.Await(ctx, func(snap *api.Snapshot) (bool, error) {
 		mirror, err := api.Mirrors.Get(snap, name)
 		if mirror != nil && mirror.Ending == "" {
-			err = api.Errorf(api.CodeConflict, "volume %s stays mirrored, because its node has failed (%s): see `orch doctor`", name,
-				cmp.Or(mirror.Faults[mirror.Primary.Node].Why, mirror.Faults[mirror.Second.Node].Why, "it is down"))
+			err = api.Errorf(api.CodeConflict, "volume %s stays mirrored: %s. See `orch doctor`", name,
+				cmp.Or(mirror.Faults[mirror.Primary.Node].Why, mirror.Faults[mirror.Second.Node].Why, "its node is down"))
 		}
 		return mirror == nil, err
 	})

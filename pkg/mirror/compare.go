@@ -21,8 +21,10 @@ const (
 	chunkPause = 10 * time.Millisecond
 )
 
-// reader returns the chunk at an offset, from the disk. The next call overwrites it.
-type reader func(offset int64) ([]byte, error)
+type checksums [chunkSize / blockSize]uint32
+
+// reader returns the checksums of the chunk at an offset, from the disk.
+type reader func(offset int64) (checksums, error)
 
 func (v *Volume) scan(use func(reader) error) error {
 	f, err := os.OpenFile(v.image(), os.O_RDONLY|unix.O_DIRECT, 0)
@@ -34,27 +36,20 @@ func (v *Volume) scan(use func(reader) error) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(use(func(offset int64) ([]byte, error) {
+	return errors.Join(use(func(offset int64) (sums checksums, _ error) {
 		_, err := f.ReadAt(chunk, offset)
-		return chunk, err
+		for i := range sums {
+			sums[i] = crc32.ChecksumIEEE(chunk[i*blockSize:][:blockSize])
+		}
+		return sums, err
 	}), unix.Munmap(chunk))
-}
-
-type checksums [chunkSize / blockSize]uint32
-
-func (read reader) sums(offset int64) (sums checksums, _ error) {
-	chunk, err := read(offset)
-	for i := range sums {
-		sums[i] = crc32.ChecksumIEEE(chunk[i*blockSize:][:blockSize])
-	}
-	return sums, err
 }
 
 // ServeSums answers the Compare of another copy, until that ends.
 func (v *Volume) ServeSums(conn io.ReadWriter) error {
 	return v.scan(func(read reader) error {
 		for offset := int64(0); binary.Read(conn, binary.BigEndian, &offset) == nil; {
-			sums, err := read.sums(offset)
+			sums, err := read(offset)
 			if err == nil {
 				err = binary.Write(conn, binary.BigEndian, sums)
 			}
@@ -86,7 +81,7 @@ func compareChunk(ctx context.Context, read reader, conn io.ReadWriter, offset i
 		overdue := time.Since(began) > patience
 		err := binary.Write(conn, binary.BigEndian, offset)
 		if err == nil {
-			own, err = read.sums(offset)
+			own, err = read(offset)
 		}
 		if err == nil {
 			err = binary.Read(conn, binary.BigEndian, &other)

@@ -160,7 +160,9 @@ func (p *primary) join(ctx context.Context, end context.CancelCauseFunc, epoch u
 		fill.Close()
 		leg.Close()
 		p.inEpoch(epoch, func() {
-			p.status.WasFilled, p.status.State, p.status.Why = p.status.State == Mirrored, Broken, context.Cause(ctx).Error()
+			if p.life.Err() == nil { // after an unmount, the second copy must stay current to take over
+				p.status.WasFilled, p.status.State, p.status.Why = p.status.State == Mirrored, Broken, context.Cause(ctx).Error()
+			}
 		})
 	})
 	p.filling.Lock()

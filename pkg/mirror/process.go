@@ -54,6 +54,12 @@ func Run(ctx context.Context, dir string) error {
 	life, end := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer end(nil)
 	p.end = end
+	go wait.Poll(life, time.Second, func() bool { // QEMU would go on with a deleted file
+		if err := unix.Access(imageName, unix.F_OK); errors.Is(err, unix.ENOENT) {
+			end(errors.New("its image has been deleted"))
+		}
+		return false
+	})
 	if cfg.MountPoint == "" {
 		err = p.runSecond(ctx, life)
 	} else {

@@ -107,11 +107,11 @@ func (p *planner) try(svc *api.Service, slots []*slot) {
 	}
 	frees := len(slots) > 0 && p.othersMakeRoom(svc)
 	for _, s := range slots {
-		s.postponed = frees && s.next.Crowded && p.Now.Before(roomDue(svc))
+		s.postponed = (frees && s.next.Crowded || s.next.Follows) && p.Now.Before(roomDue(svc))
 	}
 }
 
-// roomDue is how long an update waits for other services to make room.
+// roomDue is how long an update waits for other services to make room, or for its mirrors to move.
 func roomDue(svc *api.Service) time.Time {
 	if svc.Update == nil {
 		return time.Time{}
@@ -158,7 +158,7 @@ func (p *planner) explainStay(s *slot) {
 	for _, t := range s.tasks {
 		why := ""
 		switch {
-		case t != s.old || s.next.Refused == "":
+		case t != s.old || s.next.Refused == "" || s.postponed && s.next.Follows:
 		case s.postponed:
 			why = api.ReasonAwaitsRoom.Text(s.next.Refused)
 		case s.stranded:

@@ -68,6 +68,9 @@ func (tr *Trial) Replace(svc *api.Service, slot api.SlotKey, old *api.Task) api.
 	}
 	defer tr.undoFrom(mark)
 	refused := api.Prospect{Bound: home != nil && !home.follows && slices.Contains(home.nodes, from), Crowded: f.crowded(needs, home)}
+	refused.Follows = home != nil && home.follows && slices.ContainsFunc(f.all, func(i int) bool {
+		return i != from && f.nodes[i].Info.MayMirror() && f.allowed(needs, nil, i)
+	})
 	if next.NodeID != "" {
 		_, refused.Refused = f.placeOn(needs)
 	} else {

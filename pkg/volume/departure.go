@@ -53,7 +53,7 @@ func PlanDeparture(snap *api.Snapshot, node *api.Node, fate api.VolumeFate) ([]a
 	r, leaves := Read(snap), func(id api.NodeID) bool { return id == node.ID }
 	only := slices.DeleteFunc(OnlyOn(r.copies(), leaves), func(c api.VolumeCopy) bool { return HasSpare(snap, r.mirrors[c.Volume]) })
 	for _, m := range api.Sorted(r.mirrors) {
-		if m.Current && leaves(m.Second.Node) && m.Faults[m.Primary.Node].Why != "" {
+		if m.Current && leaves(m.Second.Node) && (m.Faults[m.Primary.Node].Why != "" || !IsReady(snap, m.Primary.Node)) {
 			only = append(only, api.VolumeCopy{Volume: m.Volume, Node: node.ID, Hostname: node.Hostname, Slot: 1})
 		}
 	}

@@ -31,6 +31,9 @@ func (r *Records) Home(name string, t *api.Task, placed []*api.Task) *Home {
 		return &Home{Removed: m.Primary.Hostname}
 	}
 	able := slices.DeleteFunc(api.SortedKeys(r.snap.Nodes), func(id api.NodeID) bool { return !r.snap.Nodes[id].Info.MayMirror() })
+	if at := slices.IndexFunc(placed, func(o *api.Task) bool { return o.ID != t.ID && o.Status.State.Before(api.TaskStarting) }); at >= 0 {
+		return &Home{Nodes: []api.NodeID{placed[at].NodeID}} // that node will get the primary
+	}
 	return cmp.Or(r.plainHome(name, t, placed), &Home{Nodes: able})
 }
 

@@ -71,7 +71,8 @@ func (v *Volume) noteFormerPrimary(u use) {
 
 // HasSpare reports whether a mirror's second copy can take over. m may be nil.
 func HasSpare(snap *api.Snapshot, m *api.Mirror) bool {
-	return m != nil && m.Current && IsReady(snap, m.Second.Node) && m.Faults[m.Second.Node].Why == "" && !InDoubt(snap, m)
+	return m != nil && m.Current && IsReady(snap, m.Second.Node) && snap.Nodes[m.Second.Node].Info.Has(api.FeatureMirrors) &&
+		m.Faults[m.Second.Node].Why == "" && !InDoubt(snap, m)
 }
 
 // restartMirror has a volume's mirror made anew, from the plain volume that tasks would use. The nodes turn the

@@ -33,10 +33,10 @@ func (r *runner) awaitMirrors(ctx context.Context) error {
 			if step == "" {
 				continue
 			}
-			if fault := m.Faults[r.t.To]; fault.At.After(r.t.Started) {
+			if fault := m.Faults[r.t.To]; fault.At.After(r.t.Started) && fault.At.After(r.t.Stopped) {
 				return false, &nodeError{r.t.ToName, api.Errorf(api.CodeConflict, "mirror %s: %s", v.Name, fault.Why)}
 			}
-			if !canSwitch(snap, m) {
+			if !canSwitch(snap, m) || v.Mirrored && m.Faults[m.Primary.Node].Why != "" && !volume.HasSpare(snap, m) {
 				return false, fmt.Errorf("no node with a current copy of %s is available", v.Name)
 			}
 			return false, r.report(&api.Progress{Step: step})
@@ -61,11 +61,15 @@ func (p *preparation) checkFits(name string, b *api.VolumeBackup) error {
 // withMirror describes a mirror in the entry of its primary, and adds an entry for its second copy.
 func (c *catalog) withMirror(e api.VolumeEntry) []api.VolumeEntry {
 	m := c.records.Mirror(e.Name)
-	if m == nil || !m.Made || e.State == api.CopyOld || e.Node != m.Primary.Hostname {
+	if m != nil && e.State == api.CopyOld && e.Node == m.Second.Hostname && !volume.IsReady(c.snap, m.Second.Node) {
+		return nil // the engine's volume of a former primary is no old copy
+	} else if m == nil || !m.Made || e.State == api.CopyOld || e.Node != m.Primary.Hostname {
 		return []api.VolumeEntry{e}
 	}
 	status := volume.StatusOf(c.snap, m)
-	if e.Mirror = "primary"; !m.Current {
+	if e.Mirror = "primary"; m.Faults[m.Primary.Node].Why != "" {
+		e.Mirror += ", cannot be mounted"
+	} else if !m.Current {
 		e.Mirror += ", only current copy"
 	}
 	if status.Total > 0 {

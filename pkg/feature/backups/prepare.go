@@ -177,7 +177,7 @@ func (p *preparation) slotsWithout(name string) []int {
 func (p *preparation) add(one *volumeCopy) (*api.TransferVolume, error) {
 	v := api.TransferVolume{
 		Name: one.volume, From: one.node, FromName: one.hostname, Slots: one.slots, Lost: one.state == api.CopyLost,
-		Staged: scratchName(p.t.ID, len(p.t.Volumes)), Kept: p.keptName(one.volume),
+		Staged: scratchName(p.t.ID, len(p.t.Volumes)), Kept: p.keptName(one.volume), InMirror: p.records.IsMirrored(one.volume),
 	}
 	if len(v.Slots) == 0 {
 		v.Slots = p.slotsWithout(one.volume)

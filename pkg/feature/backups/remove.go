@@ -39,6 +39,9 @@ func (s *server) removeVolume(ctx context.Context, req *api.RemoveVolumeRequest)
 			return nil, err
 		}
 		if m := c.records.Mirror(req.Volume); m != nil && m.Primary.Node == one.node {
+			if m.Made && req.Node != "" { // since the first call
+				return nil, api.Errorf(api.CodeConflict, "node %s has become the primary of the mirror %s: leave out --node to delete both copies", one.hostname, req.Volume)
+			}
 			if err := s.EndMirror(ctx, req.Volume, api.MirrorDelete); err != nil {
 				return nil, err
 			}

@@ -88,8 +88,9 @@ func advance(snap *api.Snapshot, t *api.Transfer, failure error, now time.Time) 
 	if failure == nil && t.Phase == api.TransferCopying {
 		failure = newCatalog(snap).checkAgain(t, now)
 	}
-	switch {
-	case failure != nil && mustFinish(snap, t) && (!isRefusal(failure) || t.Error != ""): // an earlier attempt may have begun
+	unmade := func(v api.TransferVolume) bool { m := volume.Read(snap).Mirror(v.Name); return m != nil && !m.Made }
+	switch { // an earlier attempt may have begun, or a mirror may have ended without its files
+	case failure != nil && mustFinish(snap, t) && (!isRefusal(failure) || t.Error != "" || slices.ContainsFunc(t.Volumes, unmade)):
 		t.Error = failure.Error()
 	case failure != nil:
 		return fail(snap, t, failure.Error(), now)

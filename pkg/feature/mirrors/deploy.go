@@ -24,9 +24,6 @@ func checkDeploy(p *change.Plan) error {
 			warnKept(p, d)
 		}
 	}
-	if len(api.Mirrors.Encoded(p.After())) == 0 {
-		return nil
-	}
 	changed := p.ChangedIn(func(_, _ *api.ServiceSpec) bool { return true })
 	for _, g := range newPlanner(p.After()).groups() {
 		for _, m := range g.members {

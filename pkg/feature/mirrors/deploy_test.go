@@ -1,11 +1,13 @@
 package mirrors
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/feature"
 )
 
 // deploy plans a stack whose service has one mirrored volume, and returns the refusal or the warnings.
@@ -16,12 +18,25 @@ func (w *world) deploy(volume string) (said string, accepted bool) {
 }
 
 func (w *world) plan(req *api.DeployRequest) (said string, accepted bool) {
-	in := change.Input{Snapshot: w.snap, Now: w.now, NewID: func() string { return "new" }, Checks: []change.Check{checkDeploy}}
-	plan, err := change.Make(in, change.Deploy{DeployRequest: req})
+	plan, err := w.make(change.Deploy{DeployRequest: req})
 	if err != nil {
 		return err.Error(), false
 	}
 	return strings.Join(plan.Consequences().Warnings, "\n"), true
+}
+
+func (w *world) make(edit change.Edit) (*change.Plan, error) {
+	features, newID := feature.List{New(&Keeper{})}, func() string { w.ids++; return fmt.Sprint("id", w.ids) }
+	return change.Make(change.Input{Snapshot: w.snap, Now: w.now, NewID: newID, Checks: features.Checks(), Steps: features.Steps()}, edit)
+}
+
+func TestReplicasOfANewMirrorStartOnOneNode(t *testing.T) {
+	spec := api.ServiceSpec{Name: "shop_db", Mode: api.ModeReplicated, Replicas: 3}
+	spec.Task.Image, spec.Task.Mounts = "db", []api.Mount{{Type: api.MountVolume, Source: "shop_data", Target: "/data"}}
+	req := &api.DeployRequest{Stack: "shop", Services: []api.ServiceSpec{spec}, Mirrors: []api.MirrorSpec{{Volume: "shop_data", Size: 1 << 30}}}
+	if said, accepted := newWorld(t).plan(req); !accepted || strings.Contains(said, "stays on") {
+		t.Errorf("accepted: %v; %s", accepted, said)
+	}
 }
 
 // The name of a mirror is the name of a directory on its nodes.
@@ -53,7 +68,9 @@ func TestDeployNeedsNodes(t *testing.T) {
 // No task has used the data yet, so only the node's list of volumes has it.
 func TestDataOnAnOlderNode(t *testing.T) {
 	w := newWorld(t)
-	w.set(func(n *api.Node) { n.Role, n.Info.Features, n.Info.Volumes = api.RoleWorker, nil, []string{"shop_data"} }, "c")
+	w.set(func(n *api.Node) {
+		n.Role, n.Info.Features, n.Info.Volumes = api.RoleWorker, nil, []string{"shop_data"}
+	}, "c")
 	if said, accepted := w.deploy("shop_data"); accepted || !strings.Contains(said, "has its data on c") {
 		t.Errorf("accepted: %v; %s", accepted, said)
 	}

@@ -57,7 +57,7 @@ func (g *group) plan() {
 		_, failed := m.Faults[m.Primary.Node]
 		mayPromote := volume.HasSpare(g.snap, m) && m.Order != api.MirrorDrop
 		leaves, lost := mayPromote && ready && m.Second.Node == target, !volume.IsReady(g.snap, m.Primary.Node)
-		if leaves && !isMounted(m) || mayPromote && (failed || lost && target != m.Primary.Node || g.snap.Nodes[m.Primary.Node] == nil) {
+		if leaves && !isMounted(m) || mayPromote && (failed || lacksKeeper(g.snap, m.Primary.Node) || lost && target != m.Primary.Node || g.snap.Nodes[m.Primary.Node] == nil) {
 			promote(m)
 			leaves = false
 		}

@@ -84,7 +84,11 @@ func (c *kept) unfold(ctx context.Context, from Copy, name, stack string) error 
 	}
 	next := filepath.Join(filepath.Dir(content), "orch-unfold")
 	defer c.Machine.RemoveAll(next)
+	// The content goes first: a backup or `orch volume use` would take the engine's new, empty directory.
 	if err = errors.Join(c.Machine.RemoveAll(next), from.Clear(ctx)); err == nil {
+		err = c.setAside(ctx, content)
+	}
+	if err == nil {
 		err = from.Open(ctx, func(top string) error {
 			used, _ := c.Machine.Usage(ctx, filepath.Join(top, contentDir)) // the copying has the better error
 			if free, err := c.Machine.Free(filepath.Dir(content)); err == nil && used > free-reserve {
@@ -92,9 +96,6 @@ func (c *kept) unfold(ctx context.Context, from Copy, name, stack string) error 
 			}
 			return c.Machine.CopyContent(ctx, filepath.Join(top, contentDir), next)
 		})
-	}
-	if err == nil {
-		err = c.setAside(ctx, content)
 	}
 	if err != nil {
 		return err
@@ -108,7 +109,7 @@ func (c *kept) end(ctx context.Context, m *api.Mirror, note api.MirrorCopy) erro
 		err := c.checkCopy(ctx, m, note)
 		switch {
 		case m.Order == api.MirrorDelete:
-			err = c.removeShell(ctx)
+			err = errors.Join(c.Clear(ctx), c.removeShell(ctx), c.Remove()) // a copy that outlives the record would come back
 		case err != nil && m.Ending == "":
 			lost := volume.Proposal{Kind: volume.End, Why: err.Error()}
 			if err = c.removeShell(ctx); err == nil {

@@ -23,6 +23,9 @@ type planner struct {
 
 func newPlanner(snap *api.Snapshot) *planner {
 	mirrors, _ := api.Mirrors.All(snap) // problems reports the error
+	if len(mirrors) == 0 {              // reading the volumes takes time
+		return &planner{snap: snap}
+	}
 	p := &planner{snap: snap, records: volume.Read(snap), mirrors: mirrors, users: map[string][]*api.Service{}}
 	for _, svc := range api.Sorted(snap.Services) {
 		for _, m := range svc.Spec.Task.Mounts {
@@ -137,10 +140,15 @@ func (p *planner) order(m *api.Mirror, leaves bool) api.MirrorOrder {
 		return m.Ending
 	case leaves:
 		return api.MirrorLeave
-	case failed, isMounted(m) && m.Mounted != m.MirrorSpec, !m.Made && volume.InUse(p.snap, m), !isMounted(m) && m.Order == api.MirrorMount:
+	case failed, lacksKeeper(p.snap, m.Primary.Node), isMounted(m) && m.Mounted != m.MirrorSpec, !m.Made && volume.InUse(p.snap, m), !isMounted(m) && m.Order == api.MirrorMount:
 		return api.MirrorMount
 	}
 	return ""
+}
+
+// lacksKeeper reports whether a node runs an older version, which would start tasks on an empty volume.
+func lacksKeeper(snap *api.Snapshot, id api.NodeID) bool {
+	return snap.Nodes[id] != nil && !snap.Nodes[id].Info.Has(api.FeatureMirrors)
 }
 
 func isMounted(m *api.Mirror) bool { return m.Mounted != api.MirrorSpec{} }

@@ -27,7 +27,6 @@ type primaryState struct {
 
 	failures  int // to make or mount the copy, in a row
 	notBefore time.Time
-	obstacle  string
 
 	reported   time.Time
 	endCompare context.CancelFunc // nil: no comparison runs
@@ -56,7 +55,7 @@ func (c *kept) lead(ctx context.Context, m *api.Mirror, note api.MirrorCopy, loo
 		status, err = c.Status()
 	}
 	ends := m.Order != "" && (m.Order != api.MirrorMount || m.Mounted != m.MirrorSpec)
-	c.primary.obstacle = ""
+	obstacle := ""
 	if p := &c.primary; p.mirror != m.ID { // after a restore, the epochs count anew
 		p.mirror, p.ended, p.invited, p.refused = m.ID, 0, 0, ""
 	}
@@ -73,7 +72,7 @@ func (c *kept) lead(ctx context.Context, m *api.Mirror, note api.MirrorCopy, loo
 		return nil
 	case ends:
 		if unused, err := c.unused(ctx); err != nil {
-			c.primary.obstacle = err.Error()
+			obstacle = err.Error()
 		} else if unused {
 			c.primary.stopComparing()
 			return c.Stop()
@@ -87,7 +86,7 @@ func (c *kept) lead(ctx context.Context, m *api.Mirror, note api.MirrorCopy, loo
 	case status.State == mirror.Mirrored && !m.Current:
 		return c.endJoin(ctx, m)
 	}
-	return c.report(ctx, m, status, loops)
+	return c.report(ctx, m, status, obstacle, loops)
 }
 
 // withoutProcess carries out an order that needs the volume unmounted, or else mounts it. The second copy's process
@@ -137,6 +136,7 @@ func (c *kept) checkCopy(ctx context.Context, m *api.Mirror, note api.MirrorCopy
 // mount mounts the mirror on the engine's directory of the volume. The content is in the mirror, so no container can start without it.
 // The second copy stays current while the engine is away, or if this node cannot mount its own.
 func (c *kept) mount(ctx context.Context, m *api.Mirror, note api.MirrorCopy) error {
+	c.primary.ended = 0 // unfolded files are put aside here
 	content, err := c.Engine.CreateVolume(ctx, c.Name, m.Stack, nil)
 	if err == nil && m.Made { // a backup would take the engine's new, empty directory
 		err = c.setAside(ctx, content)
@@ -220,7 +220,7 @@ func (c *kept) endJoin(ctx context.Context, m *api.Mirror) error {
 }
 
 // report sends the status if it has changed enough, and compares the copies when that is due.
-func (c *kept) report(ctx context.Context, m *api.Mirror, now mirror.Status, loops *sync.WaitGroup) error {
+func (c *kept) report(ctx context.Context, m *api.Mirror, now mirror.Status, obstacle string, loops *sync.WaitGroup) error {
 	p := &c.primary
 	if time.Since(p.reported) < time.Second {
 		return nil
@@ -228,7 +228,7 @@ func (c *kept) report(ctx context.Context, m *api.Mirror, now mirror.Status, loo
 	p.reported = time.Now()
 	old := volume.StatusOf(c.View(), m)
 	next := old
-	next.Obstacle, p.failures = p.obstacle, 0
+	next.Obstacle, p.failures = obstacle, 0
 	if now.Total != old.Total && now.Total > 0 || max(now.Used-old.Used, old.Used-now.Used) > now.Total/100 {
 		next.Used, next.Total = now.Used, now.Total
 	}

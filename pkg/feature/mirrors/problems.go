@@ -19,9 +19,6 @@ const (
 )
 
 func problems(snap *api.Snapshot, now time.Time) (found []api.Problem) {
-	if len(api.Mirrors.Encoded(snap)) == 0 {
-		return nil
-	}
 	if _, err := api.Mirrors.All(snap); err != nil {
 		return []api.Problem{{Kind: api.KindCluster, Name: "mirrors", Code: api.ProblemUnreadable, Why: err.Error(), Do: "upgrade all managers to the same version of orch"}}
 	}
@@ -71,7 +68,7 @@ func (g *group) whyDown(m *api.Mirror) (why, do string) {
 	fault, spare := m.Faults[m.Primary.Node].Why, volume.HasSpare(g.snap, m)
 	plain, plainAt := g.plainVolume()
 	switch obstacle := volume.StatusOf(g.snap, m).Obstacle; {
-	case m.Order != "" && obstacle != "":
+	case m.Order != "" && obstacle != "" && isMounted(m):
 		return "its tasks are stopped for a change on " + m.Primary.Hostname + ", but " + obstacle, "fix that, and orch goes on"
 	case g.records.Transfer(m.Volume) != nil:
 	case volume.InDoubt(g.snap, m):
@@ -80,12 +77,14 @@ func (g *group) whyDown(m *api.Mirror) (why, do string) {
 			return why, fmt.Sprintf("join that machine again, or go on with the copy on %s, which may lack the last writes: `orch volume forget %s`", n.Hostname, m.Volume)
 		}
 		return why, fmt.Sprintf("join that machine again, or "+wayOn+". That keeps a plain volume of this name; `orch volume use %[1]s --content NAME` takes another", m.Volume)
+	case lacksKeeper(g.snap, m.Primary.Node):
+		return "node " + m.Primary.Hostname + " runs an older version of orch", "upgrade that node"
 	case fault != "" && !m.Made:
 		return "it cannot be made on " + m.Primary.Hostname + ": " + fault, "fix that, or raise x-orch.size if the data does not fit. Or go on with a plain volume: `orch volume unmirror " + m.Volume + "`"
-	case fault != "" && m.Current && m.Faults[m.Second.Node].Why == "":
+	case fault != "" && m.Current && m.Faults[m.Second.Node].Why == "" && g.snap.Nodes[m.Second.Node] != nil:
 		return "it cannot be mounted on " + m.Primary.Hostname + ": " + fault, "bring " + m.Second.Hostname + " back, which has a current copy"
 	case fault != "":
-		return "it cannot be mounted on " + m.Primary.Hostname + ": " + fault, fmt.Sprintf("fix that, and orch tries again. Or try to save its files with `orch volume unmirror %s`, "+wayOn, m.Volume)
+		return "it cannot be mounted on " + m.Primary.Hostname + ": " + fault, fmt.Sprintf("fix that, and orch tries again. Or rescue the files from its image (docs/guides/mirrors.md, \"Without orch\"), "+wayOn, m.Volume)
 	case !m.Made || volume.IsReady(g.snap, m.Primary.Node):
 	case spare && plainAt != "":
 		return fmt.Sprintf("node %s is down, and its tasks also need the plain volume %s there", m.Primary.Hostname, plain),
@@ -113,9 +112,6 @@ func (g *group) whySingle(m *api.Mirror, status volume.MirrorStatus) (why, do st
 
 // explain adds the state of the mirrors of a service, a task or a node.
 func explain(snap *api.Snapshot, now time.Time, why *api.Why) {
-	if len(api.Mirrors.Encoded(snap)) == 0 {
-		return
-	}
 	service := api.ServiceID(why.ID)
 	if t := snap.Tasks[api.TaskID(why.ID)]; t != nil {
 		service = t.ServiceID
@@ -143,19 +139,14 @@ func gauges(snap *api.Snapshot, _ time.Time) (list []feature.Gauge, _ error) {
 			continue
 		}
 		status, labels := volume.StatusOf(snap, m), map[string]string{"volume": m.Volume}
-		filled := float64(status.Filled) / 100
-		if m.Current {
-			filled = 1
-		}
-		for _, g := range []feature.Gauge{
-			{Name: "mirror_current_copies", Value: float64(1 + count(m.Current)), Help: "Copies of the mirrored volume that have every acknowledged write."},
-			{Name: "mirror_filled_ratio", Value: filled, Help: "How far the second copy is filled; 1 while it is current."},
-			{Name: "mirror_used_bytes", Value: float64(status.Used), Help: "Used bytes of the mirrored volume's file system, to one percent of its size."},
-			{Name: "mirror_size_bytes", Value: float64(status.Total), Help: "Size of the mirrored volume's file system."},
-		} {
-			g.Labels = labels
-			list = append(list, g)
-		}
+		filled := max(float64(status.Filled)/100, float64(count(m.Current)))
+		works := volume.IsReady(snap, m.Primary.Node) && m.Faults[m.Primary.Node].Why == ""
+		list = append(list, []feature.Gauge{
+			{Name: "mirror_current_copies", Labels: labels, Value: float64(count(works) + count(volume.HasSpare(snap, m))), Help: "Usable copies of the mirrored volume that have every acknowledged write."},
+			{Name: "mirror_filled_ratio", Labels: labels, Value: filled, Help: "How far the second copy is filled; 1 while it is current."},
+			{Name: "mirror_used_bytes", Labels: labels, Value: float64(status.Used), Help: "Used bytes of the mirrored volume's file system, to one percent of its size."},
+			{Name: "mirror_size_bytes", Labels: labels, Value: float64(status.Total), Help: "Size of the mirrored volume's file system."},
+		}...)
 	}
 	return list, err
 }

@@ -88,7 +88,7 @@ func passOn(conn rpc.MirrorConn, v Copy, epoch uint64, purpose mirror.Purpose) e
 	return v.Link(epoch, purpose, socket, key)
 }
 
-// ServeMirror implements rpc.MirrorServer.
+// ServeMirror is an rpc.MirrorServer.
 func (k *Keeper) ServeMirror(ctx context.Context, from api.NodeID, conn rpc.MirrorConn) {
 	var v visit
 	_ = conn.SetDeadline(time.Now().Add(inviteTimeout))
@@ -186,7 +186,7 @@ func (c *kept) stepDown(ctx context.Context, note api.MirrorCopy) error {
 // follow takes the next step of a node that is not the primary. It deletes a stale copy once two others are current.
 func (c *kept) follow(ctx context.Context, m *api.Mirror, note api.MirrorCopy) error {
 	isSecond, err := m.Second.Node == c.Node, c.stepDown(ctx, note)
-	if err == nil && note.ID != "" && (m.Order == api.MirrorDrop || m.Current && !isSecond && note.Epoch < m.Epoch) {
+	if err == nil && (note.ID != "" || isSecond) && (m.Order == api.MirrorDrop || m.Current && !isSecond && note.Epoch < m.Epoch) {
 		if err = c.unmount(ctx, api.MirrorCopy{}); err == nil {
 			err = c.Remove()
 		}

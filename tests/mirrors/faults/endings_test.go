@@ -9,6 +9,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/feature/mirrors"
+	"github.com/orch-dev/orch/pkg/mirror"
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
@@ -90,4 +91,25 @@ func TestDamagedFileSystem(t *testing.T) {
 	})
 	w.restore()
 	w.await("a new mirror", func() bool { return w.linked() != nil })
+}
+
+// The end of an unmount is no broken link: the keeper would give up the second copy that is to take over.
+func (w *world) unmountEnds() {
+	primary := w.machine(w.leader.record().Primary.Node)
+	primary.stopDaemon()
+	defer primary.startDaemon()
+	primary.engine.endTasks()
+	for err := primary.volume().Stop(); err == nil; {
+		var status mirror.Status
+		if status, err = primary.volume().Status(); strings.Contains(status.Why, "nbdfuse") {
+			w.t.Fatalf("the process is %s: %s", status.State, status.Why)
+		}
+	}
+}
+
+// QEMU goes on writing to a deleted image.
+func (w *world) secondImageIsDeleted() {
+	m := w.leader.record()
+	w.must(os.Remove(w.machine(m.Second.Node).image()))
+	w.await("a new second copy", func() bool { return w.leader.record().Epoch > m.Epoch })
 }

@@ -18,7 +18,7 @@ import (
 func TestTroubles(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, options{apps: uploads()})
-	for _, trouble := range []func(){w.secondKeepsBreaking, w.mountsFail, w.growthFails} {
+	for _, trouble := range []func(){w.unmountEnds, w.secondImageIsDeleted, w.secondKeepsBreaking, w.mountsFail, w.growthFails} {
 		trouble()
 		w.awaitHealth()
 		w.checkRows()

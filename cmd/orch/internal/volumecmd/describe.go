@@ -54,7 +54,9 @@ func summarize(out io.Writer, t *api.Transfer) {
 			fmt.Fprintf(out, "  Its previous content on %[1]s is in the volume %[3]s.\n    return to it:  orch volume use %[2]s --content %[3]s\n    delete it:     orch volume rm %[3]s\n",
 				t.ToName, v.Name, v.Kept)
 		}
-		if v.From != "" && v.From != t.To && !v.Mirrored {
+		if v.InMirror && !v.Mirrored && v.From != t.To {
+			fmt.Fprintf(out, "  The copies of its previous mirror become volumes called %s_mirror-DATE, until you remove them.\n", v.Name)
+		} else if v.From != "" && v.From != t.To && !v.Mirrored {
 			later := ""
 			if v.Lost {
 				later = " If that node comes back:"

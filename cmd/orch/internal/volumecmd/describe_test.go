@@ -19,3 +19,11 @@ func TestTasksOfALostVolumeDoNotStop(t *testing.T) {
 		}
 	}
 }
+
+func TestOldMirrorIsNoOldCopy(t *testing.T) {
+	var out strings.Builder
+	summarize(&out, &api.Transfer{To: "1", ToName: "n1", Volumes: []api.TransferVolume{{Name: "blog_db", From: "2", FromName: "n2", InMirror: true}}})
+	if said := out.String(); strings.Contains(said, "--node n2") || !strings.Contains(said, "blog_db_mirror-DATE") {
+		t.Error(said)
+	}
+}

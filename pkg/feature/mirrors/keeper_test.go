@@ -1,0 +1,166 @@
+package mirrors
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync"
+	"testing"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/mirror"
+	"github.com/orch-dev/orch/pkg/volume"
+)
+
+// desk is one node's keeper of the mirror "data". The test takes its steps. The image is a directory with one file.
+type desk struct {
+	*world
+	Engine // only for the methods that no step calls
+	kept   *kept
+	dir    string
+	loops  sync.WaitGroup
+
+	losesProposals, losesVerdicts bool
+	whileOpen                     func()
+}
+
+type deskCopy struct {
+	*mirror.Volume
+	d *desk
+}
+
+func (c deskCopy) Clear(context.Context) error { return nil }
+
+func (c deskCopy) Open(_ context.Context, use func(string) error) error {
+	c.d.whileOpen()
+	return use(filepath.Join(c.d.dir, "image"))
+}
+
+func newDesk(w *world, node api.NodeID) *desk {
+	d := &desk{world: w, dir: w.TempDir(), whileOpen: func() {}}
+	host := &mirror.Host{StateDir: filepath.Join(d.dir, "mirrors"), RunDir: filepath.Join(d.dir, "run")}
+	k := NewKeeper(Config{Node: node, Host: host, Engine: d, Log: slog.New(slog.DiscardHandler), View: func() *api.Snapshot { return w.snap }, Propose: d.judge})
+	k.Machine.Volume = func(name string) Copy { return deskCopy{host.Volume(name), d} }
+	k.Machine.Free = func(string) (int64, error) { return 1 << 40, nil }
+	d.kept = &kept{Keeper: k, Copy: k.Machine.Volume("data"), Name: "data"}
+	files := filepath.Join(d.dir, "image", contentDir)
+	w.commit(nil, errors.Join(d.kept.SetNote(api.MirrorCopy{ID: "data", Epoch: 5, Whole: true, Primary: node == "a"}), d.kept.Reserve(4096),
+		os.MkdirAll(files, 0o700), os.WriteFile(filepath.Join(files, "rows"), []byte("rows"), 0o600)))
+	if node == "a" {
+		w.commit(nil, os.MkdirAll(filepath.Dir(d.content("data")), 0o700))
+	}
+	return d
+}
+
+func (d *desk) judge(_ context.Context, p *volume.Proposal) (*volume.Verdict, error) {
+	if d.losesProposals {
+		return nil, errors.New("no leader")
+	}
+	verdict, changes, err := Judge(d.snap, p, d.now)
+	d.commit(changes, err)
+	verdict.Version = d.snap.Version()
+	if d.lead(); d.losesVerdicts {
+		return nil, errors.New("the leader has changed")
+	}
+	return &verdict, nil
+}
+
+// step takes a step, and waits for the work that the step has begun.
+func (d *desk) step() {
+	_, err := d.kept.step(d.Context(), &d.loops)
+	d.Log("step:", err)
+	d.loops.Wait()
+}
+
+func (d *desk) end(ending api.MirrorOrder) {
+	d.commit(volume.PlanEnding(d.snap, "data", ending))
+	d.lead()
+}
+
+func (d *desk) hasRows(name string) bool {
+	_, err := os.Stat(filepath.Join(d.content(name), "rows"))
+	return err == nil
+}
+
+func (d *desk) content(name string) string { return filepath.Join(d.dir, "volumes", name, contentDir) }
+
+func (d *desk) VolumePath(_ context.Context, name string) (string, error) {
+	if _, err := os.Stat(filepath.Dir(d.content(name))); err != nil {
+		return "", api.Errorf(api.CodeNotFound, "no volume %s", name)
+	}
+	return d.content(name), nil
+}
+
+func (d *desk) CreateVolume(ctx context.Context, name, _ string, _ map[string]string) (string, error) {
+	if path, err := d.VolumePath(ctx, name); err == nil {
+		return path, nil
+	}
+	return d.content(name), os.MkdirAll(d.content(name), 0o700)
+}
+
+func (d *desk) RemoveVolume(_ context.Context, name string) error {
+	return os.RemoveAll(filepath.Dir(d.content(name)))
+}
+
+// A mount puts the unfolded files aside before its commit. So the same epoch may need them unfolded again.
+func TestUnmirrorIsRepeatedInOneEpoch(t *testing.T) {
+	w := newWorld(t, "data")
+	w.stopTask()
+	w.set(down, "b")
+	d := newDesk(w, "a")
+	d.end(api.MirrorUnfold)
+	d.losesProposals = true
+	d.step()
+	w.set(down, "a") // the leader withdraws the order
+	w.set(ready, "a")
+	d.step()
+	d.end(api.MirrorUnfold)
+	d.losesProposals = false
+	d.step()
+	if w.mirror("data") != nil || !d.hasRows("data") {
+		t.Errorf("the record is %+v, the copy has %d bytes, and the plain volume has its files: %t", w.mirror("data"), d.kept.Size(), d.hasRows("data"))
+	}
+}
+
+// Backups and `orch volume use` would take an empty directory for the data.
+func TestRetiredCopyIsNeverAnEmptyVolume(t *testing.T) {
+	w := newWorld(t, "data")
+	w.commit(api.Mirrors.Delete(w.snap, "data"), nil)
+	d := newDesk(w, "a")
+	d.whileOpen = func() {
+		if _, err := os.Stat(d.content("data")); err == nil {
+			t.Error("the volume has an empty directory while its files are copied")
+		}
+	}
+	if d.step(); !d.hasRows("data") {
+		t.Error("the files have not come back")
+	}
+}
+
+func TestDeletedMirrorDoesNotComeBack(t *testing.T) {
+	w := newWorld(t, "data")
+	w.stopTask()
+	w.set(down, "b")
+	d := newDesk(w, "a")
+	d.end(api.MirrorDelete)
+	d.losesVerdicts = true
+	d.step()
+	if d.step(); w.mirror("data") != nil || d.hasRows("data") {
+		t.Errorf("the record is %+v, and the volume has its files: %t", w.mirror("data"), d.hasRows("data"))
+	}
+}
+
+func TestCopyWithADamagedNoteIsDropped(t *testing.T) {
+	w := newWorld(t, "data")
+	w.stopTask()
+	d := newDesk(w, "b")
+	w.commit(nil, os.WriteFile(filepath.Join(d.kept.Host.StateDir, "data", "copy.json"), []byte("damaged"), 0o600))
+	d.end(api.MirrorUnfold)
+	w.does("data", "a", volume.End)
+	d.step()
+	if d.step(); w.mirror("data") != nil || !d.kept.serves("data") {
+		t.Errorf("the record is %+v, and tasks of the plain volume wait on b for a copy of %d bytes", w.mirror("data"), d.kept.Size())
+	}
+}

@@ -1,0 +1,36 @@
+package e2e
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/lab"
+)
+
+// Commands that send a mirror elsewhere return when it is there.
+func TestMirrorMoves(t *testing.T) {
+	m := newMirrorCase(t, lab.Options{Nodes: 4})
+	m.deployWithNote(t)
+	primary, second := m.sides(t)
+	service, third := m.server(t).ServiceName, m.names("n1", primary, second)[0]
+
+	m.run(t, "n1", "service", "update", "--constraint-add", "node.hostname=="+third, service)
+	if task := m.server(t); task.NodeName != third {
+		t.Fatalf("the task runs on %s, not on %s", task.NodeName, third)
+	}
+	m.run(t, "n1", "service", "update", "--constraint-rm", "node.hostname=="+third, service)
+
+	for _, replicas := range []string{"1", "1", "0"} {
+		m.run(t, "n1", "service", "scale", service+"="+replicas)
+		primary, _ = m.sides(t)
+		m.run(t, "n1", "node", "drain", primary)
+		all, err := list[api.VolumeEntry](t.Context(), m.cluster, "n1", "volume", "ls")
+		if err != nil || slices.ContainsFunc(all, func(v api.VolumeEntry) bool { return v.Node == primary && v.State == api.CopyCurrent }) {
+			t.Fatalf("%s is drained, and the volumes are %+v (%v)", primary, all, err)
+		}
+		m.run(t, "n1", "node", "activate", primary)
+	}
+	primary, _ = m.sides(t)
+	m.awaitNote(t, primary, firstVolume, "the first note")
+}
