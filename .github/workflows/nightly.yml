@@ -44,6 +44,7 @@ jobs:
           - test-long TEST_FLAGS=-run=TestLevel
           - test-long TEST_FLAGS=-skip=TestLevel
           - test-elections
+          - test-mirror-cases
           - test-upgrades
           - test-race
           - test-quick # with new cases for the property tests

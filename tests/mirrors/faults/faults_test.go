@@ -104,6 +104,9 @@ func (w *world) inflictOn(r *rand.Rand, h harm, m *machine) (repair func()) {
 		return m.startDaemon
 	case deadDisk, diskErrors:
 		command := pick[uint16](r, nbdRead, nbdWrite, nbdWrite, nbdFlush)
+		if command == nbdRead && m.id != w.leader.record().Primary.Node {
+			command = nbdWrite // only the test's comparison reads the second copy, and it would never get through
+		}
 		m.disk.change(func() { m.disk.fails = func(c uint16) bool { return h == deadDisk || c == command && rand.N(20) == 0 } })
 		return func() {
 			if m.disk.change(func() { m.disk.fails = nil }); !m.disk.works() {
