@@ -110,9 +110,10 @@ func (v *Volume) Format(ctx context.Context, size int64) error {
 	}
 	// Every node must be able to mount the image, so it gets no feature from after Linux 6.1. Older versions of mkfs
 	// neither know nor use such features. Without reflinks, backups make no clones inside the mirror.
+	// Inodes have no limit of their own, so the used bytes tell how full the volume is.
 	var failure error
 	for _, newer := range [][]string{{"-m", "metadir=0", "-i", "exchange=0", "-n", "parent=0"}, {"-i", "exchange=0", "-n", "parent=0"}, nil} {
-		args := append([]string{"-q", "-f", "-K", "-s", fmt.Sprint("size=", blockSize), "-m", "reflink=0,rmapbt=0", v.image()}, newer...)
+		args := append([]string{"-q", "-f", "-K", "-s", fmt.Sprint("size=", blockSize), "-m", "reflink=0,rmapbt=0", "-i", "maxpct=100", v.image()}, newer...)
 		out, err := exec.CommandContext(ctx, "mkfs.xfs", args...).CombinedOutput()
 		if err == nil {
 			return v.Reserve(size)

@@ -86,6 +86,9 @@ func TestGrowth(t *testing.T) {
 	if total := int64(system.Blocks) * system.Frsize; total < volume.MirrorCapacity(size) {
 		t.Errorf("the file system has %d MiB after growing to %d MiB", total>>20, size>>20)
 	}
+	if system.Ffree < system.Bavail*uint64(system.Frsize)/1024 { // an inode takes 512 bytes
+		t.Errorf("%d inodes are free beside %d blocks: small files would fill the volume unseen", system.Ffree, system.Bavail)
+	}
 	if got := w.machine(m.Second.Node).volume().Size(); got != size {
 		t.Errorf("the second copy has %d bytes, want %d", got, size)
 	}
