@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"syscall"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -14,7 +15,9 @@ import (
 // with which the product installs content. A volume's content has the path /NAME/_data.
 type disk struct{ *daemon }
 
-func contentPath(name string) string { return "/" + name + "/_data" }
+const contentDir = "_data"
+
+func contentPath(name string) string { return path.Join("/", name, contentDir) }
 
 // at returns the volume that has a path; nil if there is none.
 func (k disk) at(file string) *volume { return k.engine.volumes[path.Base(path.Dir(file))] }
@@ -118,12 +121,12 @@ func (k disk) touch(file string, f func(*volume) error) error {
 }
 
 func (k disk) empty(dir string) (empty bool, err error) {
-	err = k.touch(dir, func(v *volume) error { empty = v.content.isEmpty(); return nil })
+	err = k.withEntry(dir, func(e **directory) error { empty = (*e).isEmpty(); return nil })
 	return empty, err
 }
 
 func (k disk) inode(dir string) (inode uint64, err error) {
-	err = k.touch(dir, func(v *volume) error { inode = v.content.inode; return nil })
+	err = k.withEntry(dir, func(e **directory) error { inode = (*e).inode; return nil })
 	return inode, err
 }
 
@@ -147,11 +150,25 @@ func (k disk) sync(dir string) error {
 	return k.touch(dir, func(*volume) error { return k.toil(k.ctx, "sync", 200*time.Millisecond) })
 }
 
+// checkSwap refuses a directory in a mirror.
+func (k disk) checkSwap(first string, others ...string) error {
+	defer k.enter()()
+	for _, dir := range append(others, first) {
+		if v := k.at(dir); v != nil && v.mount != nil {
+			return api.Errorf(api.CodeInvalid, "%s is on a file system of its own", dir)
+		}
+	}
+	return nil
+}
+
 func (k disk) swap(a, b string) error {
 	return k.touch(a, func(first *volume) error {
 		second := k.at(b)
-		if second == nil {
+		if second == nil || !first.content.exists() || !second.content.exists() {
 			return fs.ErrNotExist
+		}
+		if first.mount != nil || second.mount != nil {
+			return syscall.EXDEV
 		}
 		first.content, second.content = second.content, first.content
 		k.happened("%v exchanges %s and %s", k.machine, a, b)

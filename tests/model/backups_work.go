@@ -26,7 +26,7 @@ func (d *daemon) backupsConfig() backups.Config {
 			CheckStore: k.checkStore, Take: k.take, Stage: k.stage, Load: k.load, Pull: k.pull, Grant: k.grant, Sizes: k.sizes,
 			Examine: func(context.Context, *work.ScratchRef) (*work.Scratch, error) { return &work.Scratch{}, nil },
 			Empty:   k.empty, Inode: k.inode, Swap: k.swap, Sync: k.sync, SyncName: k.sync, ReadFile: k.readReceipt, WriteFile: k.writeReceipt,
-			CheckSwap: func(string, ...string) error { return nil },
+			CheckSwap: k.checkSwap,
 		},
 	}
 }
@@ -149,7 +149,16 @@ func (k disk) readDump(ctx context.Context, v api.TakeVolume, sn *snapshot) erro
 		return nil
 	}
 	sn.Time, sn.Tags.Dump = k.wallTime(), v.Dump.Kind
-	return k.inTask(ctx, v.Task, func(*container) { sn.rows = k.engine.contentOf(v.Name).newest })
+	var content *directory
+	err := k.inTask(ctx, v.Task, func(*container) {
+		if content = k.engine.contentOf(v.Name); content != nil {
+			sn.rows = content.newest
+		}
+	})
+	if err == nil && content == nil { // its mirror has ended
+		return errBadDisk
+	}
+	return err
 }
 
 // inTask runs a command in a task. The command takes time, and fails if the task ends meanwhile.
@@ -260,6 +269,9 @@ func (k disk) grant(ctx context.Context, req *api.VolumeGrant) (*api.Granted, er
 // source returns a granted volume. For a final copy, no container may write to it.
 func (k disk) source(ctx context.Context, g *api.VolumeGrant) (*directory, error) {
 	content, err := k.find(ctx, g.Volume)
+	if err == nil && !content.exists() {
+		return nil, fmt.Errorf("the directory of volume %s is missing", g.Volume)
+	}
 	if writers := k.engine.writers(g.Volume); err == nil && g.Final && len(writers) > 0 {
 		return nil, api.Errorf(api.CodeConflict, "container %s on node %s can still write to volume %s", writers[0].Container, k.name, g.Volume)
 	}

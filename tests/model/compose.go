@@ -55,15 +55,16 @@ type composeService struct {
 	needs     part
 	condition string // of needs
 
-	port     string
-	route    string
-	network  string // besides default
-	dnsrr    bool
-	host     bool // has the node's network
-	secret   string
-	config   string
-	volume   string // at /data
-	readOnly bool
+	port       string
+	route      string
+	network    string // besides default
+	dnsrr      bool
+	host       bool // has the node's network
+	secret     string
+	config     string
+	volume     string // at /data
+	readOnly   bool
+	alsoVolume string // at /more
 
 	preStart, perReplica, postStart, preStop string // their commands
 }
@@ -85,6 +86,7 @@ type composeVolume struct {
 	name   string // outside the file
 	many   bool   // writers
 	backup backupPolicy
+	mirror mirrorPolicy
 }
 
 type backupPolicy struct{ to, every, keep, dump, verify string }
@@ -187,7 +189,7 @@ func (f *composeFile) serviceText(svc *composeService) string {
 		"image", quoted(svc.image()),
 		"command", quoted(svc.command),
 		"environment", when(svc.setting > 0, list(fmt.Sprint("SETTING=", svc.setting))),
-		"volumes", mountText(svc.volume, svc.readOnly),
+		"volumes", list(mountText(svc.volume, svc.readOnly), when(svc.alsoVolume != "", quoted(svc.alsoVolume+":/more"))),
 		"ports", list(svc.port),
 		"network_mode", networkMode,
 		"networks", when(svc.network != "", list(svc.network, "default")),
@@ -221,7 +223,7 @@ func (f *composeFile) jobText(job *composeJob) string {
 		"image", fmt.Sprintf(`"app:%d"`, job.release),
 		"command", quoted(job.command),
 		"triggers", triggers,
-		"volumes", mountText(job.volume, false),
+		"volumes", list(mountText(job.volume, false)),
 		"depends_on", f.dependencyText(job.needs, ""),
 		"x-orch", mapping("timeout", job.timeout))
 }
@@ -238,13 +240,14 @@ func (f *composeFile) dependencyText(needs part, condition string) string {
 }
 
 func mountText(volume string, readOnly bool) string {
-	return when(volume != "", list(quoted(volume+":/data"+when(readOnly, ":ro"))))
+	return when(volume != "", quoted(volume+":/data"+when(readOnly, ":ro")))
 }
 
 func (v *composeVolume) text() string {
 	p := v.backup
 	backup := when(p.to != "", mapping("to", p.to, "every", p.every, "keep", p.keep, "verify", p.verify, "dump", p.dump))
-	if text := mapping("name", quoted(v.name), "x-orch", mapping("writers", when(v.many, "many"), "backup", backup)); text != "" {
+	extension := mapping(append(v.mirror.keys(), "writers", when(v.many, "many"), "backup", backup)...)
+	if text := mapping("name", quoted(v.name), "x-orch", extension); text != "" {
 		return text
 	}
 	return "{}"

@@ -30,6 +30,7 @@ func (s *step) newFile(stack string) *composeFile {
 	}
 	f.removeFlaws()
 	s.repair(f)
+	s.drawMirrors(f, 50)
 	return f
 }
 
@@ -64,6 +65,7 @@ func (s *step) edited(old *composeFile) *composeFile {
 		}
 	}
 	s.repair(f)
+	s.drawMirrors(f, 20)
 	return f
 }
 

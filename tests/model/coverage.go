@@ -14,14 +14,11 @@ var madeByNodes = []string{
 	api.CallTakeAddress.Path, api.CallFollowHolder.Path,
 	api.CallOpenTask.Path, api.CallRunTask.Path, api.CallTaskAttach.Path,
 	api.CallTakeBackup.Path, api.CallStageBackup.Path, api.CallLoadDump.Path, api.CallGrantVolume.Path, api.CallPullVolume.Path,
-	api.CallInstallVolumes.Path, api.CallDeleteVolumes.Path,
+	api.CallInstallVolumes.Path, api.CallDeleteVolumes.Path, api.ProposeMirrorPath,
 }
 
 // needsEngine is the reason for the procedures of builds.
 const needsEngine = "a build needs a real engine"
-
-// needsMirrors is the reason for mirrored volumes.
-const needsMirrors = "the model's nodes have no engine for mirrors"
 
 // withoutOperation has the other writing procedures that no operation names, each with its reason.
 var withoutOperation = map[string]string{
@@ -33,8 +30,6 @@ var withoutOperation = map[string]string{
 	api.CallImageCommit.Path:  needsEngine,
 	api.CallImageBuilt.Path:   needsEngine,
 	api.CallClaimImage.Path:   needsEngine,
-	api.CallUnmirror.Path:     needsMirrors,
-	api.ProposeMirrorPath:     needsMirrors,
 }
 
 // drivenProcedures returns the procedures that the operations name.
@@ -58,8 +53,11 @@ func checkServed(t *testing.T, cli CommandLine, served map[string]int) {
 	missing := func() []string {
 		return slices.DeleteFunc(slices.Concat(driven, madeByNodes), func(path string) bool { return served[path] > 0 })
 	}
-	for seed, days := uint64(fixedSeeds+1), 0; days < furtherDays && len(missing()) > 0; seed++ {
-		path := missing()[days%len(missing())]
+	for next, days := uint64(fixedSeeds+1), 0; days < furtherDays && len(missing()) > 0; next++ {
+		seed, path := next, missing()[days%len(missing())]
+		if path == api.CallUnmirror.Path || path == api.ProposeMirrorPath {
+			seed += mirrorSeeds
+		}
 		drawn := slices.DeleteFunc(planDay(seed).steps, func(s plannedStep) bool { return !slices.Contains(s.operation.calls, path) })
 		if len(drawn) >= 3 || !slices.Contains(driven, path) {
 			search(t, cli, seed, seed, served)

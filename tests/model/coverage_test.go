@@ -29,7 +29,6 @@ func TestEveryWriteHasAnOperation(t *testing.T) {
 var featuresLeftOut = map[string]string{
 	"addressapi": "it only passes TCP connections on",
 	"builder":    needsEngine,
-	"mirrors":    needsMirrors,
 }
 
 // A new feature runs in the model.

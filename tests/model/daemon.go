@@ -13,6 +13,7 @@ import (
 	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/feature/addresses"
 	"github.com/orch-dev/orch/pkg/feature/dockerapi"
+	"github.com/orch-dev/orch/pkg/feature/mirrors"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
@@ -34,6 +35,7 @@ type daemon struct {
 	agent     *agent.Agent
 	features  feature.List
 	addresses *addresses.Keeper
+	keeper    *mirrors.Keeper
 	socket    *dockerapi.Server
 	manager   *manager // nil on a worker
 }
@@ -83,12 +85,12 @@ func (d *daemon) openMember() {
 	d.directory.UseGossip(d.gossip.Managers)
 	kernel := syscalls{d, d.kernel}
 	d.agent = agent.New(agent.Config{
-		Node: id.Node, Addr: netip.MustParseAddrPort(d.apiAddr()), Runtime: engineClient{d},
+		Node: id.Node, Addr: netip.MustParseAddrPort(d.apiAddr()), Runtime: mirroredEngine{engineClient{d}},
 		Links: kernel, Dataplane: kernel, Tunnels: tunnels{kernel}, Ports: kernel, Names: kernel, Follower: kernel, Fence: fence{kernel},
 		Gossip: d.gossip, Managers: d.directory, Copies: d.directory,
 		Search: func() []string { return nil }, Info: d.info, Now: d.clock.Now, Log: d.log,
 	})
-	d.addresses = d.newAddressKeeper()
+	d.addresses, d.keeper = d.newAddressKeeper(), d.newMirrorKeeper()
 	d.features = d.listFeatures()
 	for _, f := range d.features {
 		if f.ServeNode != nil {

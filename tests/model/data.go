@@ -70,6 +70,7 @@ type opened struct {
 	replica
 	by      *container
 	content *directory
+	mount   *mirrorProcess // nil: the volume is plain
 }
 
 func watchData(w *world) watcher {
@@ -121,7 +122,7 @@ func (w *world) openVolumes(c *container) {
 		if !mount.NamedVolume() || mount.Shared || mount.ReadOnly || content == nil || svc == nil || svc.Spec.Mode.Job() {
 			continue
 		}
-		o := opened{replicaOf(mount.Source, t.Slot, t.NodeID), c, content}
+		o := opened{replicaOf(mount.Source, t.Slot, t.NodeID), c, content, c.machine.engine.volumes[mount.Source].mount}
 		w.checkWriters(o, placed)
 		w.checkRows(o, placed)
 		w.data.opened = append(w.data.opened, o)
@@ -142,7 +143,11 @@ func (w *world) writeRow(o opened) {
 	if o.content.paused || w.data.fullDisks[o.by.machine] {
 		return
 	}
-	o.content.newest, o.content.written = w.newRow(o.content.newest), true
+	if o.mount == nil {
+		o.content.newest, o.content.written = w.newRow(o.content.newest), true
+	} else if !o.mount.write() {
+		return
+	}
 	if l := w.data.ledgers[o.replica]; l.home == o.content {
 		l.newest = o.content.newest
 	}
@@ -158,7 +163,7 @@ func (w *world) checkWriters(next opened, placed placement) {
 	}
 	for _, o := range w.data.opened {
 		old := o.by.task
-		if o.content != next.content || !w.data.placed[old.ID].at.Before(placed.at) {
+		if o.content != next.content || o.mount != next.mount || !w.data.placed[old.ID].at.Before(placed.at) {
 			continue
 		}
 		sameSlot := old.ServiceID == t.ServiceID && old.Slot == t.Slot
@@ -207,6 +212,11 @@ func (w *world) whereIs(content *directory) string {
 		for name, v := range m.engine.volumes {
 			if v.content == content {
 				return name + " on " + m.name
+			}
+		}
+		for name, c := range m.copies {
+			if c.content == content && content != nil {
+				return "the copy of " + name + " on " + m.name
 			}
 		}
 	}

@@ -54,6 +54,9 @@ func (w *world) followTransfers(before, after *api.Snapshot) {
 // replaceLedgers expects the rows of the backup, of the old copy, or after a move the same rows as before.
 func (w *world) replaceLedgers(t *api.Transfer) {
 	for _, v := range t.Volumes {
+		if v.Mirrored { // the ledgers follow the mirror
+			continue
+		}
 		var home, kept *directory
 		if m := w.machineOf(t.To); m != nil {
 			home, kept = m.engine.contentOf(v.Name), m.engine.contentOf(v.Kept)

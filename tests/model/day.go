@@ -38,6 +38,9 @@ const stepsPerDay = 30
 func planDay(seed uint64) day {
 	s := &step{Rand: rand.New(rand.NewPCG(seed, 1))}
 	d := day{seed: seed, managers: oneOf(s, 1, 3, 3, 3, 3, 3), workers: s.IntN(3)}
+	if seed > mirrorSeeds {
+		d.workers = max(d.workers, 2-d.managers)
+	}
 	var urn []operation
 	add := func(op operation) {
 		planned := plannedStep{number: len(d.steps) + 1, operation: op, seed: s.Uint64(), pause: s.awhile() / 4}
@@ -46,15 +49,13 @@ func planDay(seed uint64) day {
 		}
 		d.steps = append(d.steps, planned)
 	}
-	for _, subject := range subjects() {
-		for _, op := range subject.operations {
-			if op.early && s.chance(85) {
-				add(op)
-				d.steps[len(d.steps)-1].overlap = 0
-			}
-			for range op.weight * oneOf(s, 0, 1, 1, 1, 4) {
-				urn = append(urn, op)
-			}
+	for _, op := range operationsOf(seed) {
+		if op.early && s.chance(85) {
+			add(op)
+			d.steps[len(d.steps)-1].overlap = 0
+		}
+		for range op.weight * oneOf(s, 0, 1, 1, 1, 4) {
+			urn = append(urn, op)
 		}
 	}
 	for range stepsPerDay {

@@ -2,6 +2,7 @@ package model
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,8 +14,14 @@ import (
 // root is the repository.
 const root = "../.."
 
-// daysToCatch is how many days the model gets for one deliberate fault.
-const daysToCatch = "1-400"
+// daysToCatch returns the days that the model gets for one deliberate fault.
+func daysToCatch(patch string) string {
+	first := 1
+	if strings.HasPrefix(filepath.Base(patch), "mirror-") {
+		first += mirrorSeeds
+	}
+	return fmt.Sprint(first, "-", first+399)
+}
 
 // TestDeliberateFaults tests the model. Each patch in testdata/faults puts a fault into the product, and some day has to
 // break by it: a day that passes without the patch. `make test` checks only that the patches still apply.
@@ -33,9 +40,9 @@ func TestDeliberateFaults(t *testing.T) {
 			if sound == "" {
 				return
 			}
-			found := failure.FindStringSubmatch(runDays(buildModel(t, patched), daysToCatch))
+			found := failure.FindStringSubmatch(runDays(buildModel(t, patched), daysToCatch(patch)))
 			if found == nil {
-				t.Fatalf("the days %s pass", daysToCatch)
+				t.Fatalf("the days %s pass", daysToCatch(patch))
 			}
 			seed, broken := found[1], invariant(found[2])
 			t.Log(found[0])

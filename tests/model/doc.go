@@ -1,8 +1,9 @@
 // Package model runs a cluster in one process, through days of random commands and faults.
 //
 // The command line, the API, the store, the leader, the features and the agents are the product's. Machines, wires,
-// gossip, Raft and engines are modelled here. Time is that of testing/synctest, and each delay and ID follows from the
-// day's seed. docs/maintainers/proof.md has the invariants, the faults, and how to repeat a seed.
+// gossip, Raft, engines and the data path of mirrors are modelled here. Time is that of testing/synctest, and each delay
+// and ID follows from the day's seed.
+// docs/maintainers/proof.md has the invariants, the faults, and how to repeat a seed.
 //
 // # The lock
 //

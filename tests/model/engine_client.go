@@ -60,6 +60,8 @@ func (r engineClient) launchProgram(ctx context.Context, id api.TaskID) error {
 	err := r.launch(ctx, "start", id, func(c *container) {
 		if !c.state.SandboxRunning {
 			failure = fmt.Errorf("start %s: its sandbox has ended", c.task.Name())
+		} else if name := r.engine.lacksDirectory(c); name != "" && !c.isRunning() {
+			failure = fmt.Errorf("start %s: the directory of volume %s is missing", c.task.Name(), name)
 		} else if !c.isRunning() {
 			c.run()
 		}

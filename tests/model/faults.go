@@ -25,8 +25,11 @@ var faults = []operation{
 	{name: "hours pass", weight: 3, run: passHours},
 }
 
-// victim chooses a machine, often the leader.
+// victim chooses a machine, often the leader or one with a mirror's copy.
 func (s *step) victim() *machine {
+	if s.hasMirrors() && s.chance(50) {
+		return s.anySide()
+	}
 	m, leader := pick(s, s.machines), s.leader()
 	if s.chance(35) && leader != nil {
 		return leader

@@ -12,6 +12,7 @@ import (
 	"github.com/orch-dev/orch/pkg/feature/frontdoor"
 	"github.com/orch-dev/orch/pkg/feature/jobs"
 	"github.com/orch-dev/orch/pkg/feature/judge"
+	"github.com/orch-dev/orch/pkg/feature/mirrors"
 	"github.com/orch-dev/orch/pkg/feature/netrules"
 	"github.com/orch-dev/orch/pkg/feature/releases"
 	volumesfeature "github.com/orch-dev/orch/pkg/feature/volumes"
@@ -27,6 +28,7 @@ func (d *daemon) listFeatures() feature.List {
 	return feature.List{
 		deployers.New(),
 		volumesfeature.New(volumesfeature.Config{Engine: engineClient{d}, View: d.agent.View, Changed: d.agent.Changed, Log: d.log}),
+		mirrors.New(d.keeper),
 		backups.New(d.backupsConfig()),
 		door,
 		netrules.New(netrules.Config{Ledger: &netrules.Ledger{

@@ -17,6 +17,9 @@ const (
 	oneWriter     invariant = "a volume has one writer"
 	backupsStay   invariant = "a backup stays as long as was promised"
 
+	trustedIsWhole    invariant = "a mirror's primary and its current copy have each acknowledged row"
+	onlyCurrentServes invariant = "only a current copy of a mirror serves tasks"
+
 	plansHold     invariant = "what --plan said happens"
 	successIsTrue invariant = "exit code 0 means that it is so"
 	refusalIsTrue invariant = "a refused command changed nothing"

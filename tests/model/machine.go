@@ -24,7 +24,8 @@ type machine struct {
 	identity identity
 	engine   *engine
 	kernel   *kernel
-	daemon   *daemon // nil: none runs
+	copies   map[string]*mirrorCopy // of mirrors, by their volumes
+	daemon   *daemon                // nil: none runs
 }
 
 // identity is the content of a node's state directory.
@@ -45,7 +46,7 @@ type identity struct {
 }
 
 func (w *world) newMachine(name string, host byte) *machine {
-	m := &machine{world: w, name: name, addr: netip.AddrFrom4([4]byte{192, 0, 2, host}), powered: true}
+	m := &machine{world: w, name: name, addr: netip.AddrFrom4([4]byte{192, 0, 2, host}), powered: true, copies: map[string]*mirrorCopy{}}
 	m.clock.skipped = &w.skipped
 	m.engine, m.kernel = newEngine(m), newKernel(m)
 	m.forgetCluster()
@@ -79,6 +80,9 @@ func (m *machine) forgetCluster() {
 func (m *machine) powerOff() {
 	m.powered = false
 	m.killDaemon()
+	for _, c := range api.Sorted(m.copies) {
+		c.clearProcess()
+	}
 	m.engine.stop()
 	m.kernel = newKernel(m)
 	m.rewire()
@@ -98,6 +102,7 @@ func (m *machine) powerOn() {
 // the next node does not see them: they have the label of another one.
 func (m *machine) wipeState() {
 	m.engine.removeContainersOf(m.identity.Node)
+	m.loseCopies()
 	m.forgetCluster()
 }
 

@@ -100,7 +100,7 @@ var newerProcedures = []string{api.CallRestored.Path, api.CallMayRepeat.Path, ap
 // beginsOld reports whether the day's first machines have the last release, 12b7936. An old node of the model runs
 // the present code. It only reports the features and lacks the procedures of that release, which tests what the
 // others do about it. tests/released and `make test-upgrades` run the real one.
-func (w *world) beginsOld() bool { return mix(w.dice.seed)%6 == 0 }
+func (w *world) beginsOld() bool { return mix(w.dice.seed)%6 == 0 && !w.hasMirrors() }
 
 func (s *step) upgrade(m *machine) {
 	s.say("%v$ apt install ./orch.deb", m)

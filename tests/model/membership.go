@@ -183,7 +183,7 @@ func (d *daemon) departure() departure.Node {
 	}
 }
 
-// purge removes the node's containers.
+// purge removes the node's containers, and ends the processes of its mirrors.
 func (d *daemon) purge() error {
 	ctx, cancel := context.WithTimeout(d.ctx, time.Minute)
 	defer cancel()
@@ -192,6 +192,8 @@ func (d *daemon) purge() error {
 		e.removeContainersOf(node)
 		return nil
 	})
+	keeper := d.newMirrorKeeper()
+	d.outside(func() { err = errors.Join(err, keeper.Release(ctx)) })
 	if d.dead() {
 		return errDead
 	}

@@ -111,6 +111,7 @@ func (d *daemon) followRole(view *api.Snapshot) {
 
 func (d *daemon) stopManager(g *manager) {
 	d.handOver()
+	d.outside(func() { d.directory.SetHome("") })
 	if !d.dead() {
 		g.stop()
 		g.raft.stop()

@@ -20,8 +20,11 @@ const (
 	fixedVariable = "ORCH_MODEL" // 1: the fixed days. tests/run.sh sets it, together with the overlay
 )
 
-// fixedSeeds is how many days `make test` has.
-const fixedSeeds = 25
+// How many days `make test` has, without mirrors and with them.
+const (
+	fixedSeeds       = 25
+	fixedMirrorSeeds = 5
+)
 
 // Test runs the days that the environment asks for, or else the fixed ones.
 func Test(t *testing.T, cli CommandLine) {
@@ -37,6 +40,7 @@ func Test(t *testing.T, cli CommandLine) {
 	default:
 		served := map[string]int{}
 		search(t, cli, 1, fixedSeeds, served)
+		search(t, cli, mirrorSeeds+1, mirrorSeeds+fixedMirrorSeeds, served)
 		t.Run("served", func(t *testing.T) { checkServed(t, cli, served) })
 		t.Run("repeat", func(t *testing.T) { repeat(t, cli) })
 	}
@@ -44,7 +48,7 @@ func Test(t *testing.T, cli CommandLine) {
 
 // repeat checks that a seed decides everything.
 func repeat(t *testing.T, cli CommandLine) {
-	for seed := range uint64(3) {
+	for _, seed := range []uint64{0, 1, 2, mirrorSeeds + 1} {
 		if first, second := planDay(seed).live(t, cli, false), planDay(seed).live(t, cli, true); first.digest != second.digest {
 			t.Errorf("%s=%d has the digest %x, and %x when it is repeated with %s=1", seedVariable, seed, first.digest, second.digest, traceVariable)
 		}

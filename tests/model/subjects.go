@@ -25,6 +25,7 @@ func subjects() []subject {
 		{blockOperations, watchBlocks},
 		{storeOperations, watchData},
 		{volumeOperations, watchBackups},
+		{mirrorOperations, watchMirrors},
 		{dataRecoveryOperations, nil},
 		{stackOperations, nil},
 		{serviceOperations, nil},

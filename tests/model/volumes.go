@@ -18,6 +18,8 @@ type volume struct {
 	driver  string
 	options map[string]string
 	content *directory
+	beside  *directory     // on its way to become the content
+	mount   *mirrorProcess // nil: no mirror is mounted here
 
 	stamp     api.VolumeStamp
 	stampedBy string // the cluster's ID
@@ -31,7 +33,20 @@ type directory struct {
 	torn    bool // a restore or a copy has not completed it
 	written bool // a task has acknowledged rows here
 	paused  bool // for a backup
+
+	missing bool   // it stands for a directory that does not exist
+	mirror  string // the ID of the mirror whose image has it
+	unfolds string // the ID of the mirror from which it was copied
 }
+
+func (w *world) newDirectory() *directory {
+	w.data.inodes++
+	return &directory{inode: w.data.inodes}
+}
+
+func noDirectory() *directory { return &directory{missing: true} }
+
+func (d *directory) exists() bool { return d != nil && !d.missing }
 
 func (d *directory) isEmpty() bool { return d.newest == nil && !d.torn }
 
@@ -41,8 +56,7 @@ func (e *engine) createVolume(stack string, as api.Mount) *volume {
 		e.volumes = volumes{}
 	}
 	if e.volumes[as.Source] == nil {
-		e.machine.data.inodes++
-		e.volumes[as.Source] = &volume{stack: stack, driver: as.Driver, options: as.DriverOptions, content: &directory{inode: e.machine.data.inodes}}
+		e.volumes[as.Source] = &volume{stack: stack, driver: as.Driver, options: as.DriverOptions, content: e.machine.newDirectory()}
 		e.changed.Wake()
 	}
 	return e.volumes[as.Source]
@@ -57,9 +71,19 @@ func (e *engine) mount(c *container) {
 	}
 }
 
-// contentOf returns nil if the engine lacks the volume.
+// lacksDirectory names a container's volume that is only the place for a mirror; "": none is.
+func (e *engine) lacksDirectory(c *container) string {
+	for _, mount := range c.task.Spec.Mounts {
+		if v := e.volumes[mount.Source]; v != nil && !v.content.exists() {
+			return mount.Source
+		}
+	}
+	return ""
+}
+
+// contentOf returns nil if the engine lacks the volume, or the volume its directory.
 func (e *engine) contentOf(name string) *directory {
-	if v := e.volumes[name]; v != nil {
+	if v := e.volumes[name]; v != nil && v.content.exists() {
 		return v.content
 	}
 	return nil
@@ -69,6 +93,9 @@ func (e *engine) contentOf(name string) *directory {
 func (e *engine) wipe() {
 	e.stop()
 	clear(e.containers)
+	for _, v := range api.Sorted(e.volumes) {
+		v.mount.end()
+	}
 	clear(e.volumes)
 	e.images = images{}
 }
@@ -135,8 +162,11 @@ func (e *engine) removeVolume(name string) error {
 		c.state.Phase, c.state.ContainerID = api.ContainerNone, ""
 		c.announce()
 	}
-	if content := e.contentOf(name); content != nil {
-		e.machine.checkRemoval(name, content)
+	if v := e.volumes[name]; v != nil {
+		if v.mount != nil {
+			e.machine.violate(rowsKept, "%v deletes the volume %s, on which a mirror is mounted", e.machine, name)
+		}
+		e.machine.checkRemoval(name, v.content)
 		delete(e.volumes, name)
 		e.changed.Wake()
 	}

@@ -59,6 +59,7 @@ func deployBank(s *step) {
 	)()
 	db.flaw = when(f.volumes[0].backup.verify == "", db.flaw) // each test restore would last for loaderGrace
 	s.repair(f)
+	s.drawMirrors(f, 30)
 	s.data.bank = f
 	if s.deploy(s.anyDoor(), f, "--prune").succeeded() && s.chance(50) {
 		s.sleep(s.ctx, 15*time.Second)

@@ -40,6 +40,7 @@ type world struct {
 	people  people
 	members members
 	data    data
+	mirrors mirrorWorld
 }
 
 func newWorld(ctx context.Context, seed uint64, cli CommandLine) *world {
