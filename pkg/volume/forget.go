@@ -18,6 +18,9 @@ func PlanForget(snap *api.Snapshot, volume string) ([]api.Change, *api.ForgetVol
 		r.giveUp(r.edit(volume), func(id api.NodeID) bool { // the mirror may have become plain since
 			return !IsReady(snap, id) || !snap.Nodes[id].Info.HasVolume(volume) || m.Seen[id].ID != ""
 		})
+		for i := range r.edit(volume).Copies { // or the volume is empty, and its last backup must not expire
+			r.edit(volume).Copies[i].Content = Content{}
+		}
 		return append(r.restartMirror(volume), r.changes()...), &api.ForgetVolumeResponse{Forgotten: []string{cmp.Or(m.Primary.Hostname, "other nodes")}}, nil
 	} else if HasSpare(snap, m) {
 		return nil, nil, api.Errorf(api.CodeConflict, "volume %s has a current copy on %s: `orch volume move %[1]s --node %[2]s` goes on there", volume, m.Second.Hostname)

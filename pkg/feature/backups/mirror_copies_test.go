@@ -42,3 +42,15 @@ func TestSecondCopyOnALostNodeIsListedAsLost(t *testing.T) {
 		t.Errorf("%+v, %v", entries, err)
 	}
 }
+
+// The primary keeps its mount while the record is in doubt, so nothing can be installed there.
+func TestNoRestoreOntoAMountedMirrorInDoubt(t *testing.T) {
+	c := withMirrorOnTwoNodes(t)
+	m, _ := api.Mirrors.Get(c.snap(), "shop_data")
+	m.Cluster, m.Seen = m.Cluster+1, map[api.NodeID]api.MirrorCopy{"n1": {ID: "m", Epoch: 1, Whole: true, Primary: true}}
+	c.commit(api.Mirrors.Put(c.snap(), "shop_data", m))
+	_, err := c.start(api.TransferRequest{Kind: api.TransferRestore, Volumes: []string{"shop_data"}})
+	if err == nil || !strings.Contains(err.Error(), "orch volume forget shop_data") {
+		t.Errorf("the restore: %v", err)
+	}
+}

@@ -179,6 +179,9 @@ func (p *preparation) add(one *volumeCopy) (*api.TransferVolume, error) {
 		Name: one.volume, From: one.node, FromName: one.hostname, Slots: one.slots, Lost: one.state == api.CopyLost,
 		Staged: scratchName(p.t.ID, len(p.t.Volumes)), Kept: p.keptName(one.volume), InMirror: p.records.IsMirrored(one.volume),
 	}
+	if m := p.records.Mirror(v.Name); m != nil && m.Seen[p.to.ID].Primary {
+		return nil, api.Errorf(api.CodeConflict, "node %s still has the mirror %s from before the cluster was recovered or restored: first run `orch volume forget %[2]s`", p.to.Hostname, v.Name)
+	}
 	if len(v.Slots) == 0 {
 		v.Slots = p.slotsWithout(one.volume)
 	}

@@ -232,6 +232,7 @@ func TestForgetKeepsThePlainVolume(t *testing.T) {
 	w := newWorld(t, "data")
 	w.stopTask()
 	w.set(func(n *api.Node) { n.Info.Volumes = []string{"data"} }, "a")
+	before := volume.Read(w.snap).Get("data").Current(1).Generation
 	w.recoverWithout()
 	for _, id := range []api.NodeID{"a", "b", "c"} {
 		w.shows(id, api.MirrorCopy{})
@@ -240,4 +241,7 @@ func TestForgetKeepsThePlainVolume(t *testing.T) {
 	w.commit(changes, err)
 	w.lead()
 	w.homeIs("data", "a")
+	if now := volume.Read(w.snap).Get("data").Current(1).Generation; now.Origin == before.Origin {
+		t.Errorf("the volume may be empty, but its backups would expire as those of %v", now)
+	}
 }
