@@ -83,7 +83,7 @@ func (c *kept) unfold(ctx context.Context, from Copy, name, stack string) error 
 		return err
 	}
 	next := filepath.Join(filepath.Dir(content), "orch-unfold")
-	defer c.Machine.RemoveAll(next)
+	defer func() { _ = c.Machine.RemoveAll(next) }()
 	// The content goes first: a backup or `orch volume use` would take the engine's new, empty directory.
 	if err = errors.Join(c.Machine.RemoveAll(next), from.Clear(ctx)); err == nil {
 		err = c.setAside(ctx, content)
