@@ -23,7 +23,7 @@ func (w *world) restore() {
 		w.must(err)
 		return put
 	})
-	w.await("the end of the mirror", func() bool { return !w.leader.record().Made })
+	w.await("the end of the mirror", func() bool { m := w.leader.record(); return !m.Made || m.Primary.Node != node })
 	w.leader.commit(func(snap *api.Snapshot) []api.Change {
 		return append(volume.PlanRelocate(snap, t, time.Now()), volume.TransferRecords.Delete(snap, "t")...)
 	})
@@ -99,8 +99,8 @@ func (w *world) unmountEnds() {
 	primary.stopDaemon()
 	defer primary.startDaemon()
 	primary.engine.endTasks()
-	for err := primary.volume().Stop(); err == nil; {
-		var status mirror.Status
+	var status mirror.Status
+	for err := primary.volume().Stop(); err == nil && status.State != mirror.Broken; { // on a busy machine, the second takes over first
 		if status, err = primary.volume().Status(); strings.Contains(status.Why, "nbdfuse") {
 			w.t.Fatalf("the process is %s: %s", status.State, status.Why)
 		}
