@@ -2,19 +2,21 @@ package mirrors
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/feature"
+	"github.com/orch-dev/orch/pkg/volume"
 )
 
 // deploy plans a stack whose service has one mirrored volume, and returns the refusal or the warnings.
-func (w *world) deploy(volume string) (said string, accepted bool) {
+func (w *world) deploy(name string) (said string, accepted bool) {
 	spec := api.ServiceSpec{Name: "shop_db", Mode: api.ModeReplicated, Replicas: 1}
-	spec.Task.Image, spec.Task.Mounts = "db", []api.Mount{{Type: api.MountVolume, Source: volume, Target: "/data"}}
-	return w.plan(&api.DeployRequest{Stack: "shop", Services: []api.ServiceSpec{spec}, Mirrors: []api.MirrorSpec{{Volume: volume, Size: 1 << 30}}})
+	spec.Task.Image, spec.Task.Mounts = "db", []api.Mount{{Type: api.MountVolume, Source: name, Target: "/data"}}
+	return w.plan(&api.DeployRequest{Stack: "shop", Services: []api.ServiceSpec{spec}, Mirrors: []api.MirrorSpec{{Volume: name, Size: 1 << 30}}})
 }
 
 func (w *world) plan(req *api.DeployRequest) (said string, accepted bool) {
@@ -30,12 +32,14 @@ func (w *world) make(edit change.Edit) (*change.Plan, error) {
 	return change.Make(change.Input{Snapshot: w.snap, Now: w.now, NewID: newID, Checks: features.Checks(), Steps: features.Steps()}, edit)
 }
 
+// The scheduler places all replicas at once, before the leader has chosen a primary.
 func TestReplicasOfANewMirrorStartOnOneNode(t *testing.T) {
-	spec := api.ServiceSpec{Name: "shop_db", Mode: api.ModeReplicated, Replicas: 3}
-	spec.Task.Image, spec.Task.Mounts = "db", []api.Mount{{Type: api.MountVolume, Source: "shop_data", Target: "/data"}}
-	req := &api.DeployRequest{Stack: "shop", Services: []api.ServiceSpec{spec}, Mirrors: []api.MirrorSpec{{Volume: "shop_data", Size: 1 << 30}}}
-	if said, accepted := newWorld(t).plan(req); !accepted || strings.Contains(said, "stays on") {
-		t.Errorf("accepted: %v; %s", accepted, said)
+	w := newWorld(t)
+	w.commit(api.Mirrors.Put(w.snap, "new", &api.Mirror{MirrorSpec: api.MirrorSpec{Volume: "new", Size: 1 << 30}}))
+	first := &api.Task{ID: "first", ServiceID: "db", Slot: 1, NodeID: "b", Status: api.TaskStatus{State: api.TaskAssigned}}
+	home := volume.Read(w.snap).Home("new", &api.Task{ID: "second", ServiceID: "db", Slot: 2}, []*api.Task{first})
+	if home == nil || !slices.Equal(home.Nodes, []api.NodeID{"b"}) {
+		t.Errorf("the second replica may run on %+v", home)
 	}
 }
 

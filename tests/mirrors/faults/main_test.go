@@ -51,6 +51,7 @@ func runMirror(logPath, dir string) error {
 	if err := unix.Dup3(int(log.Fd()), 2, 0); err != nil {
 		return err
 	}
+	defer time.Sleep(50 * time.Millisecond) // on a busy machine, a process still answers while it ends
 	return mirror.Run(context.Background(), dir)
 }
 
