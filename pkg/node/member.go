@@ -276,7 +276,7 @@ func (m *member) serveAPI() error {
 		return err
 	}
 	server := rpc.NewServer(m.api, m.sec, m.log.With("part", "api"))
-	server.Mirrors = m.mirrors.ServeMirror
+	server.SetMirrorServer(m.mirrors)
 	m.run("api", func(ctx context.Context) error {
 		return server.ServePeers(ctx, l, func(conn net.Conn) {
 			if g := m.manager.Load(); g != nil {

@@ -19,8 +19,13 @@ type MirrorConn interface {
 	Detach() (socket *os.File, key []byte, err error)
 }
 
-// MirrorServer answers the nodes that call DialMirror. The connection is closed when it returns.
-type MirrorServer func(ctx context.Context, from api.NodeID, conn MirrorConn)
+// MirrorServer answers the nodes that call DialMirror. The connection is closed when ServeMirror returns.
+type MirrorServer interface {
+	ServeMirror(ctx context.Context, from api.NodeID, conn MirrorConn)
+}
+
+// SetMirrorServer must be called before ServePeers.
+func (s *Server) SetMirrorServer(mirrors MirrorServer) { s.mirrors = mirrors }
 
 // DialMirror connects to a node's MirrorServer.
 func DialMirror(ctx context.Context, sec *Security, to *api.Node) (MirrorConn, error) {
@@ -40,7 +45,7 @@ func (g *gate) serveMirror(ctx context.Context, conn *tls.Conn, socket net.Conn)
 	defer conn.Close()
 	if shown := conn.ConnectionState().PeerCertificates; len(shown) > 0 {
 		if id, err := pki.IdentityOf(shown[0]); err == nil && id.Role != api.RoleUser {
-			g.mirrors(ctx, id.Node, mirrorConn{conn, socket})
+			g.mirrors.ServeMirror(ctx, id.Node, mirrorConn{conn, socket})
 		}
 	}
 }

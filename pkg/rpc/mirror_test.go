@@ -23,7 +23,7 @@ type detached struct {
 	err    error
 }
 
-// greeter has a MirrorServer that sends one byte, and detaches.
+// greeter is a MirrorServer that sends one byte, and detaches.
 type greeter chan detached
 
 func (g greeter) ServeMirror(_ context.Context, from api.NodeID, conn MirrorConn) {
@@ -40,7 +40,7 @@ func startGreeter(t *testing.T, sec *Security) (*api.Node, greeter) {
 		t.Fatal(err)
 	}
 	server, served, done := NewServer(NewMux(), sec, slog.New(slog.DiscardHandler)), make(greeter, 10), make(chan error)
-	server.Mirrors = served.ServeMirror
+	server.SetMirrorServer(served)
 	go func() { done <- server.ServePeers(t.Context(), l, nil) }()
 	t.Cleanup(func() {
 		if err := <-done; err != nil {

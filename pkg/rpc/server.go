@@ -125,7 +125,7 @@ type Server struct {
 	mux     http.Handler
 	sec     *Security
 	log     *slog.Logger
-	Mirrors MirrorServer // optional; set it before ServePeers
+	mirrors MirrorServer
 }
 
 func NewServer(mux http.Handler, sec *Security, log *slog.Logger) *Server {
@@ -186,7 +186,7 @@ func shareSocket(path, group string) error {
 // that is nil.
 func (s *Server) ServePeers(ctx context.Context, l net.Listener, raft func(net.Conn)) error {
 	gate := newGate(l, s.sec, raft, s.log)
-	gate.mirrors = s.Mirrors
+	gate.mirrors = s.mirrors
 	srv := s.server(s.guard(s.mux))
 	srv.Protocols.SetHTTP2(true)
 	srv.ConnContext, srv.HTTP2 = withPeer, pings

@@ -88,7 +88,7 @@ func passOn(conn rpc.MirrorConn, v Copy, epoch uint64, purpose mirror.Purpose) e
 	return v.Link(epoch, purpose, socket, key)
 }
 
-// ServeMirror is an rpc.MirrorServer.
+// ServeMirror implements rpc.MirrorServer.
 func (k *Keeper) ServeMirror(ctx context.Context, from api.NodeID, conn rpc.MirrorConn) {
 	var v visit
 	_ = conn.SetDeadline(time.Now().Add(inviteTimeout))
