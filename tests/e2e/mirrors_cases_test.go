@@ -201,7 +201,7 @@ func TestMirrorOldState(t *testing.T) {
 		return nil
 	})
 	m.awaitNote(t, primary, kept, "after the saved state")
-	m.do(t, nil, "volume", "use", "--yes", firstVolume, "--content", kept)
+	m.do(t, nil, "volume", "use", "--yes", firstVolume, "--content", kept, "--node", primary) // the second copy may have got the same name
 	m.sides(t)
 	if diff := cmp.Diff(m.tree, m.describe(t)); diff != "" {
 		t.Errorf("the files (-before +now):\n%s", diff)
