@@ -30,7 +30,7 @@ type pool struct {
 	key     poolKey
 	members atomic.Pointer[members]
 	waiting atomic.Int64 // requests
-	// unrouted: the plan has no route for the pool, and so no ports. Its tasks keep those that they have.
+	// unrouted is true once no route uses the pool. Its tasks then keep their ports: the plan lists only those of routes in use.
 	unrouted bool
 }
 

@@ -29,7 +29,7 @@ var mirrorOperations = []operation{
 	}},
 }
 
-// operationsOf returns the operations that a day draws from. A day with mirrors keeps to those that concern volumes.
+// operationsOf returns the operations that a simulated day may use. With mirrors, it has only those that concern volumes.
 func operationsOf(seed uint64) (all []operation) {
 	if seed > mirrorSeeds {
 		return slices.Concat(memberOperations, recoveryOperations, storeOperations, volumeOperations, mirrorOperations,

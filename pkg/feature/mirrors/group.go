@@ -51,7 +51,7 @@ func (g *group) plan() {
 	ready := !slices.ContainsFunc(g.members, func(m *api.Mirror) bool { return m.Made && !hasCurrent(m, target) || g.awaitsTransfer(m) })
 	for _, m := range g.members {
 		if t := g.records.Transfer(m.Volume); t != nil && t.Phase == api.TransferInstalling && t.To == m.Second.Node && !movesBySwitch(t, m.Volume) {
-			m.Order = g.order(m, false) // after a switch, the mirror's files would replace those that are being installed
+			m.Order = g.order(m, false) // no promotion: the mirror's old files would replace the restored ones
 			continue
 		}
 		_, failed := m.Faults[m.Primary.Node]
