@@ -20,12 +20,9 @@ import (
 
 // Loop plans and commits the cluster's next changes while this manager leads.
 type Loop struct {
-	// Epoch returns the epoch of this manager's Raft group. Optional.
-	Epoch func() uint64
 	// Probe reports whether a node's kernel answers. Optional.
 	Probe func(context.Context, *api.Node) bool
 
-	began   time.Time // the term
 	replica *Replica
 	tracker *Tracker
 	planner reconcile.Planner
@@ -54,9 +51,6 @@ func (l *Loop) Run(ctx context.Context) error {
 	return nil
 }
 
-// recoveryPatience is how long a term waits for the first commit of a restore or a recovery.
-const recoveryPatience = 15 * time.Second
-
 // retryDelay follows a failed step, so that a leader without a quorum does not spin.
 const retryDelay = 200 * time.Millisecond
 
@@ -70,7 +64,6 @@ func (l *Loop) lead(ctx context.Context, term uint64) {
 		return
 	}
 	l.log.Info("leading the cluster")
-	l.began = time.Now()
 	l.tracker.Lead(term, l.replica.Snapshot().Nodes, l.now())
 	defer l.tracker.Resign()
 	var probing sync.WaitGroup
@@ -128,8 +121,8 @@ func (l *Loop) step(ctx context.Context) (time.Time, error) {
 	if snap.Cluster == nil {
 		return now.Add(time.Second), nil // not bootstrapped yet
 	}
-	if l.Epoch != nil && snap.Cluster.Epoch < l.Epoch() && time.Since(l.began) < recoveryPatience {
-		return now.Add(time.Second), nil // PlanAlone comes first: the state still has the lost managers as ready
+	if l.replica.awaitsRecovery(snap) {
+		return now.Add(time.Second), nil
 	}
 	plan := l.plan(snap, now)
 	for _, p := range plan.Problems {

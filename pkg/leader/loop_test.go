@@ -220,9 +220,33 @@ func TestNoPlanBeforeTheRecoveryIsWritten(t *testing.T) {
 				return nil, time.Time{}
 			}
 			loop := New(r, tracker, []reconcile.Step{step}, nil, rand.Reader, time.Now, slog.New(slog.DiscardHandler))
-			loop.Epoch, loop.began = func() uint64 { return epoch }, time.Now()
+			r.Epoch = func() uint64 { return epoch }
 			if _, _ = loop.step(t.Context()); planned != want {
 				t.Errorf("a group of epoch %d plans: %t", epoch, planned)
+			}
+		}
+	})
+}
+
+// A mirror's primary takes a proposal without changes for an approval, so such a plan is refused too.
+func TestNoCommitBeforeTheRecoveryIsWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := lead(t)
+		if _, err := r.Commit(t.Context(), []api.Change{{Cluster: &api.Cluster{ID: "c", Pool: api.DefaultPool, LeaseTimeout: time.Minute}}}); err != nil {
+			t.Fatal(err)
+		}
+		r.Epoch = func() uint64 { return 1 }
+		nothing := func(*api.Snapshot) ([]api.Change, error) { return nil, nil }
+		if _, err := r.CommitPlan(t.Context(), nothing); !errors.Is(err, errRecovering) {
+			t.Errorf("before the recovery, a plan ends with %v", err)
+		}
+
+		recovery := func(snap *api.Snapshot) ([]api.Change, error) {
+			return PlanAlone(snap, &api.Node{ID: "m1", Hostname: "m1"}, 1, time.Now()), nil
+		}
+		for _, plan := range []func(*api.Snapshot) ([]api.Change, error){recovery, nothing} {
+			if _, err := r.CommitPlan(t.Context(), plan); err != nil {
+				t.Fatal(err)
 			}
 		}
 	})

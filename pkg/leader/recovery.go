@@ -31,6 +31,14 @@ func PlanAlone(snap *api.Snapshot, self *api.Node, epoch uint64, now time.Time) 
 	return slices.Concat(changes, []api.Change{{Node: &next}}, callOffStarts(snap, now))
 }
 
+// awaitsRecovery reports whether a state still lacks the changes of PlanAlone, although its Raft group was restored or
+// recovered. No other plan may rest on that state: it calls lost managers ready, and may call a stale mirror current.
+func (r *Replica) awaitsRecovery(snap *api.Snapshot) bool {
+	return r.Epoch != nil && snap.Cluster != nil && snap.Cluster.Epoch < r.Epoch()
+}
+
+var errRecovering = api.NotDone("the cluster is being recovered or restored, nothing was done: try again")
+
 // callOffStarts stops the replicas that have a node for their volumes, but do not run yet. Their data may have moved since
 // this state, which only the scheduler checks.
 func callOffStarts(snap *api.Snapshot, now time.Time) (changes []api.Change) {

@@ -16,6 +16,8 @@ import (
 type Replica struct {
 	*store.Store
 	Raft Raft
+	// Epoch returns the epoch of this manager's Raft group. Optional.
+	Epoch func() uint64
 
 	planning wait.Mutex // shared by plans; exclusive for one that had too many conflicts
 	queue    queue      // see CommitInTurn
@@ -75,7 +77,11 @@ func (r *Replica) during(ctx context.Context, term uint64) (leading context.Cont
 // it, or store.ErrConflict if a change is based on an old version of its object. The entry names the context's author.
 // Commit, CommitPlan, CommitCall and CommitInTurn refuse changes that break the rules of volumes.
 func (r *Replica) Commit(ctx context.Context, changes []api.Change) (api.Index, error) {
-	if err := volume.Check(r.Snapshot(), changes, volume.ConsentOf(ctx)); err != nil {
+	snap := r.Snapshot()
+	if r.awaitsRecovery(snap) {
+		return 0, errRecovering
+	}
+	if err := volume.Check(snap, changes, volume.ConsentOf(ctx)); err != nil {
 		return 0, err
 	}
 	return r.commit(ctx, changes, nil)
@@ -183,6 +189,9 @@ func (r *Replica) tryPlan(ctx context.Context, plan CallPlan, alone bool) (api.I
 	defer unlock() // also if plan panics: the server survives that
 	snap := r.Snapshot()
 	changes, receipts, err := plan(snap)
+	if r.awaitsRecovery(snap) && r.awaitsRecovery(snap.With(changes)) {
+		return 0, errRecovering
+	}
 	if err != nil || len(changes) == 0 && len(receipts) == 0 {
 		return snap.Index, err
 	}

@@ -82,7 +82,7 @@ func (m *member) openManager() error {
 	if err := g.id.DropOldKeys(); err != nil { // Raft has written its state with the newest key
 		return errors.Join(err, raft.Shutdown())
 	}
-	g.raft, g.replica = raft, &leader.Replica{Store: state, Raft: raft}
+	g.raft, g.replica = raft, &leader.Replica{Store: state, Raft: raft, Epoch: g.id.Epoch}
 	if id.Begins != nil { // the daemon was killed in a recovery
 		g.tracker.Forget()
 	}
@@ -95,7 +95,7 @@ func (m *member) openManager() error {
 		Sign: g.signExternally, Refused: m.excluded, HistoryDir: g.historyDir(),
 	})
 	loop := leader.New(g.replica, g.tracker, m.features.Steps(), newID, rand.Reader, time.Now, g.log.With("part", "manager"))
-	loop.Epoch, loop.Probe = g.id.Epoch, m.probeKernel
+	loop.Probe = m.probeKernel
 	group := &leader.Group{Replica: g.replica, Tracker: g.tracker, Applied: g.appliedBy, Log: g.log.With("part", "group")}
 	g.run("raft", func(ctx context.Context) error {
 		<-ctx.Done()

@@ -24,8 +24,12 @@ type manager struct {
 func (d *daemon) openManager() {
 	ctx, stop := context.WithCancel(d.ctx)
 	raft, random := d.openRaft(), entropy{d.world, "manager " + d.name}
+	epoch := func() uint64 {
+		defer d.enter()()
+		return raft.epoch
+	}
 	m := &feature.Manager{
-		Node: d.identity.Node, Replica: &leader.Replica{Store: raft.store, Raft: raft}, Tracker: leader.NewTracker(), Peers: d.peers,
+		Node: d.identity.Node, Replica: &leader.Replica{Store: raft.store, Raft: raft, Epoch: epoch}, Tracker: leader.NewTracker(), Peers: d.peers,
 		Features: d.features, NewID: func() string { return api.NewID(random) }, Rand: random, Now: d.clock.Now, Log: d.log,
 	}
 	g := &manager{Manager: m, raft: raft, control: control.New(control.Config{Manager: m}), ctx: ctx, stop: stop}
@@ -34,10 +38,6 @@ func (d *daemon) openManager() {
 		m.Tracker.Forget()
 	}
 	loop := leader.New(m.Replica, m.Tracker, m.Features.Steps(), m.NewID, m.Rand, m.Now, m.Log)
-	loop.Epoch = func() uint64 {
-		defer d.enter()()
-		return raft.epoch
-	}
 	loop.Probe = d.probe
 	d.run(ctx, "manager", loop.Run)
 	d.run(ctx, "group", (&leader.Group{Replica: m.Replica, Tracker: m.Tracker, Applied: g.appliedBy, Log: m.Log}).Run)
