@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -48,6 +49,9 @@ func newPromoteCommand(c *cli.Daemon) *cobra.Command {
 			if err != nil {
 				return "", false, err
 			}
+			if found[0].Role != api.RoleManager {
+				return "", false, roleUndone(&found[0].Node, "promote")
+			}
 			if found[0].Voter {
 				return found[0].Hostname + " is a manager", true, nil
 			}
@@ -66,8 +70,16 @@ func newDemoteCommand(c *cli.Daemon) *cobra.Command {
 			if err != nil {
 				return "", false, err
 			}
+			if found[0].Role != api.RoleWorker {
+				return "", false, roleUndone(&found[0].Node, "demote")
+			}
 			return found[0].Hostname + " is a worker", !found[0].Voter, nil
 		})
+}
+
+// roleUndone is the error of a command whose node has its earlier role again.
+func roleUndone(n *api.Node, command string) error {
+	return fmt.Errorf("%s is a %s again, because another command has changed it: keep that role, or run `orch node %s %[1]s`", n.Hostname, n.Role, command)
 }
 
 // demotedItself reports progress when the daemon refuses to list nodes because it was demoted

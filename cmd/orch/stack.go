@@ -89,19 +89,40 @@ func awaitRemoval(cmd *cobra.Command, c *cli.Daemon, name, stack string, matches
 			return "", false, err
 		}
 		left = slices.DeleteFunc(left, func(t api.TaskEntry) bool { return !matches(t) })
-		if slices.ContainsFunc(left, isOnNode) {
-			return removalProgress(name, left, time.Since(began)), false, nil
+		if !slices.ContainsFunc(left, isOnNode) {
+			warnOrphans(cmd, left)
+			return name + ": removed", true, nil
 		}
-		warnOrphans(cmd, left)
-		return name + ": removed", true, nil
+		waited := time.Since(began)
+		if waited < retry.Patience {
+			return "", false, nil
+		}
+		if err := checkStillRemoved(cmd, c, name, stack, left); err != nil {
+			return "", false, err
+		}
+		return removalProgress(name, left), false, nil
 	})
 }
 
-// removalProgress names the tasks that a slow removal waits for, with their nodes. It returns "" at first.
-func removalProgress(name string, left []api.TaskEntry, waited time.Duration) string {
-	if waited < retry.Patience {
-		return ""
+// checkStillRemoved fails if one of the tasks has a service. Such a task never ends by itself.
+func checkStillRemoved(cmd *cobra.Command, c *cli.Daemon, name, stack string, left []api.TaskEntry) error {
+	list, err := cli.Call(cmd, c, api.CallServices, &api.ServicesRequest{Stack: stack})
+	if api.CodeOf(err) == api.CodeNotFound {
+		return nil
 	}
+	if err != nil {
+		return err
+	}
+	for i := range list.Services {
+		if slices.ContainsFunc(left, func(t api.TaskEntry) bool { return t.ServiceID == list.Services[i].ID }) {
+			return fmt.Errorf("%s exists again, because a deploy or a restored state has brought it back: keep it, or remove it again", name)
+		}
+	}
+	return nil
+}
+
+// removalProgress names the tasks that a slow removal waits for, with their nodes.
+func removalProgress(name string, left []api.TaskEntry) string {
 	var names []string
 	for _, t := range left {
 		if isOnNode(t) {

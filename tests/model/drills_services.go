@@ -101,6 +101,24 @@ var waitDrills = []drill{
 		d.must("service create --name web --stop-grace-period 100s app:%s", tagStubborn)
 		d.expectLongWait("service rm web")
 	}},
+	{name: "a removal is undone", run: func(d drilling) {
+		file := "services: {web: {image: 'app:" + tagStubborn + "'}}"
+		d.mustSucceed(d.deployText(file))
+		d.spawn(func() {
+			d.sleep(d.ctx, time.Second)
+			d.mustSucceed(d.deployText(file, "--detach"))
+		})
+		d.mustFail("shop exists again", "stack rm shop")
+	}},
+	{name: "a promotion is undone", run: func(d drilling) {
+		d.node(2).killDaemon()
+		d.spawn(func() {
+			d.sleep(d.ctx, time.Second)
+			d.must("node demote n2")
+			d.node(2).startDaemon()
+		})
+		d.typeAdvised(d.mustFail("n2 is a worker again", "node promote n2"), "orch node promote")
+	}},
 	{name: "a drain waits", run: func(d drilling) {
 		d.onlyOn(d.node(2), func() { d.must("service create --name web --stop-grace-period 100s app:%s", tagStubborn) })
 		d.expectLongWait("node drain n2")
