@@ -32,7 +32,7 @@ func (p *Plan) Describe() *api.Plan {
 			planned.Action, planned.Fields = api.ActionCreated, []api.FieldChange{{Field: "image", To: svc.Spec.Task.Image}}
 		}
 		plan.Services = append(plan.Services, planned)
-		if svc.InCanary() && taskSpec(&old.Spec, &svc.Spec) {
+		if svc.InCanary() && taskSpec(&old.Spec, &svc.Spec) && !old.Spec.Task.Singleton {
 			plan.Warnings = append(plan.Warnings, fmt.Sprintf("service %s first gets a canary, with %v; its other tasks wait", svc.Spec.Name, *svc.Spec.Canary))
 		}
 	}

@@ -21,11 +21,17 @@ func (p *planner) promote(svc *api.Service, slots []*slot, tasks []*task) *api.S
 		current = append(current, s.ofCurrentSpec(svc).active()...)
 	}
 	// There are several current tasks if a user has returned to a version that still runs.
-	pointless := !svc.InCanary() || len(slots) == 0 || len(current) > 1 || p.oldVersion(svc, tasks) == nil
-	if pointless || len(current) == 1 && p.hasWaited(svc, current[0]) {
+	pointless := !svc.InCanary() || len(slots) == 0 || len(current) > 1
+	if pointless || !p.oldVersionCanServe(svc, tasks) || len(current) == 1 && p.hasWaited(svc, current[0]) {
 		return svc.Promoted(p.Now)
 	}
 	return svc
+}
+
+// oldVersionCanServe reports whether the old version can run in each slot, beside a canary. A singleton cannot.
+func (p *planner) oldVersionCanServe(svc *api.Service, tasks []*task) bool {
+	old := p.oldVersion(svc, tasks)
+	return old != nil && !old.Spec.Task.Singleton
 }
 
 func (p *planner) hasWaited(svc *api.Service, canary *task) bool {

@@ -160,3 +160,16 @@ func TestCanaryWithoutRoom(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+// The old version could not run in the new slots.
+func TestFormerSingletonHasNoCanary(t *testing.T) {
+	c := trial{newCluster(3), t}
+	c.change(func(s *api.ServiceSpec) { s.Replicas, s.Task.Singleton = 1, true })
+	c.change(func(s *api.ServiceSpec) {
+		s.Task.Image, s.Task.Singleton = "v2", false
+		s.Replicas, s.Canary = 3, &api.Canary{Percent: 10}
+	})
+	if got := c.summary(); got != "completed [v2 v2 v2]" {
+		t.Error(got)
+	}
+}
