@@ -77,8 +77,8 @@ func Unsuitable(snap *api.Snapshot, svc *api.Service, now time.Time) map[api.Nod
 	return out
 }
 
-// Awaits names the volume that a pending task waits for, and the nodes with it. Both are empty if
-// the task waits for no volume.
+// Awaits names the volume that a pending task waits for, and the nodes with it. The volume may be a sidecar's. Both
+// results are empty if the task waits for no volume.
 func Awaits(snap *api.Snapshot, t *api.Task, now time.Time) (volume, where string) {
 	svc := snap.Services[t.ServiceID]
 	if svc == nil || t.NodeID != "" {
@@ -86,7 +86,7 @@ func Awaits(snap *api.Snapshot, t *api.Task, now time.Time) (volume, where strin
 	}
 	f := newPlanner(newIndex(snap), now).fit(svc)
 	f.about(&t.Spec)
-	h := f.homeOf(t)
+	h := f.homeOf(f.withSidecars(t))
 	if h == nil || slices.ContainsFunc(h.nodes, func(i int) bool { return f.objection(&t.Spec.Reservations, i) == nil }) {
 		return "", ""
 	}

@@ -32,7 +32,7 @@ func PlanAbandon(snap *api.Snapshot, gone func(api.NodeID) bool) (changes []api.
 func (r *Records) giveUp(v *Volume, gone func(api.NodeID) bool) []api.Change {
 	r.fallBack(v, gone)
 	if m := r.mirrors[v.Name]; m != nil && gone(m.Primary.Node) {
-		return r.restartMirror(v.Name)
+		return r.giveUpMirror(v)
 	}
 	return nil
 }

@@ -20,6 +20,8 @@ type Dispute struct {
 	Newer *api.Node
 	// Unproven: neither copy has a stamp, so the copy on Newer may also be a leftover.
 	Unproven bool
+	// Retired has the newer data if that has gone into a mirror. Newer is then nil.
+	Retired *RetiredCopy
 }
 
 // Dispute returns the dispute about a replica's current copy, or nil.
@@ -44,9 +46,24 @@ func (r *Records) Dispute(name string, slot int) (dispute *Dispute) {
 		}
 	}
 	if dispute == nil {
-		return r.disputeWithoutStamps(c)
+		return cmp.Or(r.disputeWithoutStamps(c), r.disputeWithRetired(c))
+	}
+	if dispute.Newer == nil {
+		dispute.Retired = r.retiredSince(c)
 	}
 	return dispute
+}
+
+// disputeWithRetired is Dispute for data that has gone into a mirror while the node of its plain copy was away. A mirror
+// has no stamps, so its retired copy is the only trace.
+func (r *Records) disputeWithRetired(c *Copy) *Dispute {
+	if !c.Used.IsBeforeGroupOf(r.snap.Index) || r.lossOn(r.Get(c.Volume), c.Node) != NoCause {
+		return nil
+	}
+	if retired := r.retiredSince(c); retired != nil && r.mayHaveMoved(c) {
+		return &Dispute{Retired: retired}
+	}
+	return nil
 }
 
 // disputeWithoutStamps is Dispute for a restored state of version 0.3, whose moves left no stamps. The only trace of

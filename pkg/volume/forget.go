@@ -86,7 +86,7 @@ func (r *Records) forgetInDoubt(m *api.Mirror) ([]api.Change, *api.ForgetVolumeR
 	for i := range v.Copies { // the volume may be empty, and then its last backup must not expire
 		v.Copies[i].Content = Content{}
 	}
-	changes := append(r.restartMirror(v.Name), r.changes()...)
+	changes := append(r.giveUpMirror(v), r.changes()...)
 	res := &api.ForgetVolumeResponse{Forgotten: []string{cmp.Or(m.Primary.Hostname, "other nodes")}}
 	after := Read(r.snap.With(changes))
 	for _, id := range slices.Concat(after.Get(v.Name).nodes(), after.Listed(v.Name)) {
@@ -111,7 +111,7 @@ func (r *Records) forgetVanished(v *Volume, nodes []api.NodeID) ([]api.Change, *
 			res.Left = append(res.Left, next.Hostname)
 		}
 	}
-	return append(r.restartMirror(v.Name), r.changes()...), res, nil
+	return append(r.giveUpMirror(v), r.changes()...), res, nil
 }
 
 // forgetReplaced gives up the copies whose stamps tell about unknown data of slots that have no copy any more. Otherwise
@@ -148,9 +148,14 @@ func (r *Records) forgetRetired(v *Volume, retired []RetiredCopy) ([]api.Change,
 	res := &api.ForgetVolumeResponse{}
 	for _, old := range retired {
 		res.Forgotten = append(res.Forgotten, old.Node.Hostname)
-		v.put(Copy{VolumeCopy: api.VolumeCopy{Node: old.Node.ID, Hostname: old.Node.Hostname, Slot: 1, Used: 1, Abandoned: true}})
+		v.waive(old.Node)
 	}
 	return r.changes(), res, nil
+}
+
+// waive records that a user does not want the retired copy of a node.
+func (v *Volume) waive(n *api.Node) {
+	v.put(Copy{VolumeCopy: api.VolumeCopy{Node: n.ID, Hostname: n.Hostname, Slot: 1, Used: 1, Abandoned: true}})
 }
 
 // usersOf returns the name of a task that uses the volume, by node.

@@ -134,8 +134,11 @@ func (r *Records) takesStamp(v *Volume, n *api.Node) bool {
 func (r *Records) stampsOf(v *Volume) map[api.NodeID]api.VolumeStamp {
 	stamps := map[api.NodeID]api.VolumeStamp{}
 	for _, c := range v.Copies {
-		if c.Generation.Number == 0 && !c.Abandoned || r.Dispute(v.Name, c.Slot) != nil || r.mirrors[v.Name] != nil {
+		if c.Generation.Number == 0 && !c.Abandoned || r.Dispute(v.Name, c.Slot) != nil {
 			return nil
+		}
+		if m := r.mirrors[v.Name]; m != nil && !isLeftBehind(&c, m) {
+			continue
 		}
 		if c.Abandoned && slices.ContainsFunc(v.Copies, func(o Copy) bool { return o.Node == c.Node && !o.Abandoned }) {
 			continue
@@ -152,6 +155,12 @@ func (r *Records) stampsOf(v *Volume) map[api.NodeID]api.VolumeStamp {
 		}
 	}
 	return stamps
+}
+
+// isLeftBehind reports whether a copy is plain data that a move or a restore has replaced. Only such a copy of a mirrored
+// volume gets a stamp: on the primary, the mirror is mounted over the stamp's directory.
+func isLeftBehind(c *Copy, m *api.Mirror) bool {
+	return c.Abandoned && !c.Left.IsZero() && c.Generation.Number != 0 && c.Node != m.Primary.Node
 }
 
 // stampOn returns the stamp that says whose data a node's directory has, and how new it is. An earlier cluster's stamp

@@ -34,6 +34,9 @@ func (r *Records) Home(name string, t *api.Task, placed []*api.Task) *Home {
 	case m.Made:
 		return &Home{Removed: m.Primary.Hostname}
 	}
+	if stamped := r.StampedHomes(name); len(stamped) == 1 && len(r.Get(name).nodes()) == 0 {
+		return &Home{Nodes: []api.NodeID{stamped[0].ID}} // all replicas get the mirror's one content
+	}
 	able := slices.DeleteFunc(api.SortedKeys(r.snap.Nodes), func(id api.NodeID) bool { return !r.snap.Nodes[id].Info.MayMirror() })
 	if at := slices.IndexFunc(placed, func(o *api.Task) bool { return o.ID != t.ID && o.Status.State.Before(api.TaskStarting) }); at >= 0 {
 		return &Home{Nodes: []api.NodeID{placed[at].NodeID}} // that node will get the primary

@@ -104,6 +104,22 @@ func (r *Records) restartMirror(name string) []api.Change {
 	return put
 }
 
+// giveUpMirror is restartMirror for a user who goes on without the mirror's data. A stale copy is then retired, and must
+// not make the tasks wait again. So an abandoned copy on its node records the choice, as in forgetRetired.
+func (r *Records) giveUpMirror(v *Volume) []api.Change {
+	m := r.mirrors[v.Name]
+	if m == nil {
+		return nil
+	}
+	for _, n := range api.Sorted(r.snap.Nodes) {
+		mayRetire := n.ID == m.Second.Node || m.Seen[n.ID].ID != ""
+		if mayRetire && !n.Info.HasVolume(v.Name) && v.find(n.ID, 1) == nil {
+			v.waive(n)
+		}
+	}
+	return r.restartMirror(v.Name)
+}
+
 // PlanEnding asks for the end of a mirror, with api.MirrorUnfold or api.MirrorDelete.
 func PlanEnding(snap *api.Snapshot, name string, ending api.MirrorOrder) ([]api.Change, error) {
 	r := Read(snap)

@@ -36,6 +36,24 @@ func (r *Records) Retired(name string) (all []RetiredCopy) {
 	return r.retired[name]
 }
 
+// retiredSince returns the newest retired copy if it was written after a plain copy's generation and its last task began.
+func (r *Records) retiredSince(c *Copy) *RetiredCopy {
+	all := r.Retired(c.Volume)
+	if len(all) == 0 {
+		return nil
+	}
+	since := max(c.Generation.Number, c.Joined)
+	for _, t := range r.snap.Tasks {
+		if t.NodeID == c.Node && hasStarted(t) && Mounts(r.snap, t, c.Volume) {
+			since = max(since, numberAt(t.CreatedAt))
+		}
+	}
+	if newest := all[len(all)-1]; numberAt(newest.At) > since {
+		return &newest
+	}
+	return nil
+}
+
 // awaitsRetired reports whether a volume has retired copies, and no copy that a task has used or a user has given up.
 func (r *Records) awaitsRetired(v *Volume) bool {
 	return len(v.Copies) == 0 && len(r.Retired(v.Name)) > 0

@@ -257,7 +257,11 @@ func (r *Records) MayBeMade(m *api.Mirror) bool {
 		_, hasData := r.expectedOn(r.Get(m.Volume), m.Primary.Node)
 		return !hasData || m.Order != api.MirrorWait // the last answer holds until the node has looked again
 	}
-	return !slices.ContainsFunc(r.Get(m.Volume).Copies, func(c Copy) bool {
+	copies := r.Get(m.Volume).Copies
+	if len(copies) == 0 {
+		return r.Judge(m.Volume, 1, m.Primary.Node).MayStart()
+	}
+	return !slices.ContainsFunc(copies, func(c Copy) bool {
 		return c.Node == m.Primary.Node && !c.Abandoned && !r.Judge(m.Volume, c.Slot, c.Node).MayStart()
 	})
 }

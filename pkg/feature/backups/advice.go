@@ -71,10 +71,27 @@ func namesake(one *volumeCopy, all []*volumeCopy) *volumeCopy {
 
 func (c *catalog) useCommand(one, instead *volumeCopy) string {
 	command := "orch volume use " + one.volume + " --node " + instead.hostname + c.fromFlag(one)
-	if n := c.snap.Nodes[instead.node]; n != nil && instead != one && n.Availability != api.AvailabilityActive {
-		return "orch node activate " + n.Hostname + " && " + command
+	if instead == one {
+		return command
 	}
-	return command
+	return afterActivating(c.snap.Nodes[instead.node], command)
+}
+
+// restoreCommand restores a copy from its last backup. A global service's dump can only be loaded on the copy's own node.
+func (c *catalog) restoreCommand(one *volumeCopy, last *api.VolumeBackup) string {
+	command := "orch volume restore " + one.volume + c.fromFlag(one)
+	if one.slot() != 0 || last.Dump == "" {
+		return command
+	}
+	return afterActivating(c.snap.Nodes[one.node], command)
+}
+
+// afterActivating puts the activation of a paused or drained node before a command. n may be nil.
+func afterActivating(n *api.Node, command string) string {
+	if n == nil || n.Availability == api.AvailabilityActive {
+		return command
+	}
+	return "orch node activate " + n.Hostname + " && " + command
 }
 
 // unstick says how to go on if a transfer cannot finish. A restore replaces a transfer only if that has lost its node.
@@ -151,13 +168,19 @@ func (c *catalog) settleDispute(one *volumeCopy) (why, do string) {
 		}
 		return why, "choose the newer copy: `" + take + "`" + otherwise
 	}
+	last := c.lastBackup(one)
+	if retired := dispute.Retired; retired != nil && (last == nil || retired.At.After(last.At)) {
+		w := useRetired(one.volume, retired, c.fromFlag(one))
+		commands := append(c.unpin(one, c.together(one), w.to), afterActivating(w.to, w.command))
+		return why + ". " + w.found, w.does + ": `" + strings.Join(commands, " && ") + "`" + otherwise
+	}
 	do = "join the machine with the newer copy"
-	switch last := c.lastBackup(one); {
+	switch {
 	case last == nil:
 	case c.lacksLoader(last):
 		do += ", or " + deployLoader
 	default:
-		do += fmt.Sprintf(", or run `orch volume restore %s%s`", one.volume, c.fromFlag(one))
+		do += ", or run `" + c.restoreCommand(one, last) + "`"
 	}
 	return why, do + otherwise
 }

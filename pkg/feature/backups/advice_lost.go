@@ -76,7 +76,7 @@ func (c *catalog) bestWay(one *volumeCopy, group []*volumeCopy, last *api.Volume
 		w.found, w.does = c.otherCopies(one), deployLoader+". Otherwise, "+w.does
 		return w
 	}
-	w := way{found: c.otherCopies(one), does: "go on from that backup without the later writes", command: "orch volume restore " + one.volume + c.fromFlag(one)}
+	w := way{found: c.otherCopies(one), does: "go on from that backup without the later writes", command: c.restoreCommand(one, last)}
 	if without := c.withoutBackup(group[1:]); len(without) > 0 {
 		w.command = "orch volume forget " + strings.Join(without, " ") + " && " + w.command
 		w.does += ", and without the data of " + strings.Join(without, ", ")

@@ -287,12 +287,17 @@ func (c *catalog) mountedWith(svc *api.Service, one *volumeCopy) (found []*volum
 			if slot == 0 || other == nil {
 				other = c.on(name, one.node)
 			}
-			if other != nil && other.current() {
+			if other != nil && other.current() && !c.isMountPoint(other) {
 				found = append(found, other)
 			}
 		}
 	}
 	return found
+}
+
+// isMountPoint reports whether a copy may be only the place where a former mirror was mounted. No task would start on it.
+func (c *catalog) isMountPoint(one *volumeCopy) bool {
+	return one.record == nil && c.records.Judge(one.volume, one.slot(), one.node).Cause == volume.RetiredMirror
 }
 
 // tasksWith returns the placed tasks on the nodes that have the volume and may have a process.

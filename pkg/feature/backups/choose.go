@@ -57,6 +57,16 @@ func (c *volumeCopy) hasReplaced(b *api.VolumeBackup) bool {
 	return c.state == api.CopyLost && c.isNewerThan(b) && !content.Base.IsZero() && b.At.After(content.Base)
 }
 
+// replacedAfter returns the newest backup after the chosen one that a restore of a lost copy skips, or nil.
+func (p *preparation) replacedAfter(one *volumeCopy, chosen *api.VolumeBackup) *api.VolumeBackup {
+	for _, b := range slices.Backward(p.backupsFor(one.volume)) {
+		if b.At.After(chosen.At) && isOf(b, one, p.to) && !p.isForeign(b) && one.hasReplaced(b) {
+			return b
+		}
+	}
+	return nil
+}
+
 // isNewerThan reports whether a copy has got other content by a restore since a backup was made.
 func (c *volumeCopy) isNewerThan(b *api.VolumeBackup) bool {
 	origin := c.content().Generation.Origin

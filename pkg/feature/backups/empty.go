@@ -14,12 +14,16 @@ import (
 // the earlier data, nor be taken for it.
 
 // checkEmptyStarts warns about each volume that a service gets empty although it has backups, or gets without
-// its earlier policy.
+// its earlier policy. It also warns if the choice of a node decides whether a task gets a copy that was given up.
 func checkEmptyStarts(p *change.Plan) error {
 	added := p.ChangedIn(func(old, next *api.ServiceSpec) bool {
 		return !reflect.DeepEqual(old.Task.Mounts, next.Task.Mounts) || len(next.Task.Mounts) > 0 && next.Replicas > old.Replicas
 	})
-	if len(added) == 0 || len(backupRecords.Encoded(p.After())) == 0 {
+	if len(added) == 0 {
+		return nil
+	}
+	isAbandoned := func(c api.VolumeCopy) bool { return c.Abandoned }
+	if len(backupRecords.Encoded(p.After())) == 0 && !slices.ContainsFunc(p.After().Cluster.Volumes, isAbandoned) {
 		return nil
 	}
 	c := newCatalog(p.After())
@@ -36,6 +40,7 @@ func checkEmptyStarts(p *change.Plan) error {
 		}
 		last := c.lastBackup(&volumeCopy{volume: name})
 		if last == nil {
+			c.warnAbandoned(p, name)
 			continue
 		}
 		starts := "empty"
@@ -52,6 +57,17 @@ func checkEmptyStarts(p *change.Plan) error {
 		}
 	}
 	return nil
+}
+
+// warnAbandoned warns about a volume without a current copy or a backup, if a ready node still has a copy that was given up.
+func (c *catalog) warnAbandoned(p *change.Plan, name string) {
+	old := c.where(name, func(o *volumeCopy) bool {
+		return o.record != nil && volume.IsReady(c.snap, o.node) && c.snap.Nodes[o.node].Info.HasVolume(name)
+	})
+	if len(old) > 0 {
+		p.Warn("volume %s starts empty, or with the old copy on %s, because it was given up: `%s` chooses that copy",
+			name, hostnames(old), c.useCommand(&volumeCopy{volume: name}, old[0]))
+	}
 }
 
 // hasLostPolicy reports whether a volume without a policy has backups that one has made.

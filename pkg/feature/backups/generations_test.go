@@ -378,8 +378,9 @@ func TestLostVolumeGetsNoDataThatARestoreHasReplaced(t *testing.T) {
 		t.Errorf("%s, with the warnings %q", sources(undo), undo.Warnings)
 	}
 	c.setState("n1", api.NodeDown)
-	if got := sources(c.until(api.TransferCopying, request(api.TransferRestore, "n2"))); got != "shop_data from 03:00 to n2" {
-		t.Error(got)
+	lost := c.until(api.TransferCopying, request(api.TransferRestore, "n2"))
+	if sources(lost) != "shop_data from 03:00 to n2" || !strings.Contains(strings.Join(lost.Warnings, ""), "has replaced: --backup 040000000000 takes it") {
+		t.Errorf("%s, with the warnings %q", sources(lost), lost.Warnings)
 	}
 }
 

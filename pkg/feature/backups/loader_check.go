@@ -67,7 +67,7 @@ func (s *server) startOnResult(ctx context.Context, st staging, report func(*api
 	if err := report(&api.Progress{Step: "starting the loaded database of " + st.volume}); err != nil {
 		return err
 	}
-	task, err := s.startLoader(ctx, st, spec, what)
+	task, err := s.startLoader(ctx, st, spec, what, report)
 	if err != nil {
 		return err
 	}

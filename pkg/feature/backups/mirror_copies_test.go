@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
@@ -146,4 +147,21 @@ func TestRemovalEndsACopyThatWasNeverReported(t *testing.T) {
 	c.commit(volume.PlanDeleted(c.snap(), "shop_data", "n1"), nil)
 	c.settle()
 	c.lists()
+}
+
+// The stale copy on n2 is retired only after the command.
+func TestForgottenMirrorNeedsNoSecondCommand(t *testing.T) {
+	c := withMirrorOnTwoNodes(t)
+	m, _ := api.Mirrors.Get(c.snap(), "shop_data")
+	m.Current = false
+	c.commit(api.Mirrors.Put(c.snap(), "shop_data", m))
+	c.setState("n1", api.NodeDown)
+	c.must(c.edit(change.RemoveNode{Node: "n1", Volumes: api.VolumesAwaited}))
+	c.slow = true
+	c.must(c.forget("shop_data"))
+	c.list("n2", "shop_data_mirror-20260101-120000")
+	c.settle()
+	if standing := volume.Read(c.snap()).JudgeEmptyStart("shop_data"); !standing.MayStart() {
+		t.Errorf("the volume %s", standing.Cause.Text(""))
+	}
 }

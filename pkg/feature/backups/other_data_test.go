@@ -4,9 +4,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/scheduler"
+	"github.com/orch-dev/orch/pkg/volume"
 )
 
 // In these tests a node has a volume of the right name, or could make one, but the task's data is elsewhere.
@@ -323,5 +327,80 @@ func TestAdviceTellsARemovedNodeFromItsNamesake(t *testing.T) {
 	}
 	if _, err := p.copyOn(all[0].hostname, all); api.CodeOf(err) != api.CodeConflict {
 		t.Errorf("the hostname alone: %v", err)
+	}
+}
+
+// After the time of the state, the volume has moved to n2, and has become a mirror there.
+func TestRestoredStateStartsOnNoCopyThatAMirrorHasReplaced(t *testing.T) {
+	const retired = "shop_data_mirror-20260103-120000"
+	for _, trace := range []string{"the stamp of the old copy", "the retired copy"} {
+		t.Run(trace, func(t *testing.T) {
+			c := newCluster(t, oneDatabase)
+			restore, before := c.saveState(), c.snap().Nodes["n1"].Info
+			c.commit(api.Mirrors.Put(c.snap(), "shop_data", &api.Mirror{MirrorSpec: api.MirrorSpec{Volume: "shop_data", Size: 1 << 30}}))
+			c.slow = true
+			c.until(api.TransferDone, request(api.TransferMove, "n2"))
+			c.slow, c.now = false, c.now.Add(3*day)
+			c.wipe("n2")
+			if trace == "the retired copy" {
+				c.changeNode("n1", func(n *api.Node) { n.Info = before }) // as if it had been away
+				c.list("n2", retired)
+			}
+			restore()
+			c.runs()
+
+			c.list("n2", retired)
+			c.advises("orch volume use shop_data --content " + retired + " --node n2")
+			c.until(api.TransferDone, api.TransferRequest{Kind: api.TransferUse, Volumes: []string{"shop_data"}, Content: retired, Node: "n2"})
+			c.runs("shop_db.1 on n2")
+		})
+	}
+}
+
+func TestRetiredCopyFromBeforeTheLastTaskDelaysNothing(t *testing.T) {
+	c := newCluster(t, oneDatabase)
+	c.now = c.now.Add(3 * day)
+	c.loseContainers("n1")
+	c.list("n2", "shop_data_mirror-20260103-120000")
+	c.saveState()()
+	c.runs("shop_db.1 on n1")
+}
+
+func TestOwnerNamesTheLostVolumeOfItsSidecar(t *testing.T) {
+	c := newCluster(t, "services:\n  vpn: {image: vpn}\n  db: {image: db, volumes: [data:/data], network_mode: 'service:vpn'}\nvolumes: {data: {}}")
+	c.setState("n1", api.NodeDown)
+	c.must(c.edit(change.RemoveNode{Node: "n1", Volumes: api.VolumesAwaited}))
+	var awaited []string
+	for _, task := range c.snap().Tasks {
+		if task.ServiceName == "shop_vpn" && scheduler.Unplaceable(task) {
+			name, where := scheduler.Awaits(c.snap(), task, c.now)
+			awaited = append(awaited, name+" on "+where)
+		}
+	}
+	if diff := cmp.Diff([]string{"shop_data on n1 (removed)"}, awaited); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+// Only the second replica's copy has survived, and the restored state does not know it.
+func TestNewMirrorBeginsWithTheStampedCopyOfAnyReplica(t *testing.T) {
+	c := newCluster(t, withoutTasks)
+	restore := c.saveState()
+	c.must(c.deploy(withoutPolicy))
+	c.must(c.edit(draining("n3")))
+	c.scale("shop_db", 2)
+	home := volume.Read(c.snap()).Get("shop_data").Current(2).Node
+	c.wipe(volume.Read(c.snap()).Get("shop_data").Current(1).Node)
+	restore()
+
+	c.commit(api.Mirrors.Put(c.snap(), "shop_data", &api.Mirror{MirrorSpec: api.MirrorSpec{Volume: "shop_data", Size: 1 << 30}, Cluster: 1}))
+	c.slow = true
+	c.must(c.deploy(strings.Replace(withoutPolicy, "db: {", "db: {deploy: {replicas: 2}, ", 1)))
+	var nodes []api.NodeID
+	for _, task := range find.Tasks(c.snap(), c.snap().ServiceByName("shop_db").ID) {
+		nodes = append(nodes, task.NodeID)
+	}
+	if diff := cmp.Diff([]api.NodeID{home, home}, nodes); diff != "" {
+		t.Errorf("the nodes of the replicas (-want +got):\n%s", diff)
 	}
 }

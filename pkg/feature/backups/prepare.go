@@ -352,6 +352,9 @@ func (p *preparation) restore(v *api.TransferVolume, one *volumeCopy) error {
 	if plain := p.req.Backup == "" && p.req.At.IsZero(); plain && one.isNewerThan(chosen) && !chosen.At.Equal(one.content().Base) {
 		p.warn("backup %.12s has the data that the last restore of %s has replaced: `orch volume backups %[2]s` lists the others", chosen.ID, v.Name)
 	}
+	if skipped := p.replacedAfter(one, chosen); skipped != nil && p.req.Backup == "" && p.req.At.IsZero() {
+		p.warn("backup %.12s of %s is newer, but has the data that the last restore of %s has replaced: --backup %.12[1]s takes it", skipped.ID, dateOf(skipped), v.Name)
+	}
 	if p.isForeign(chosen) {
 		p.warn("backup %.12s was made by another cluster (%.12s), on its node %s", chosen.ID, chosen.Cluster, chosen.Node)
 	}

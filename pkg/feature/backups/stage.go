@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/scheduler"
 )
@@ -72,7 +74,7 @@ func (s *server) load(ctx context.Context, st staging, empty *api.StageRequest, 
 	if err := report(&api.Progress{Step: "starting an empty database for " + st.volume}); err != nil {
 		return err
 	}
-	task, err := s.startLoader(ctx, st, spec, "the task that loads the dump")
+	task, err := s.startLoader(ctx, st, spec, "the task that loads the dump", report)
 	if err != nil {
 		return err
 	}
@@ -91,7 +93,7 @@ func scratchVolumes(loader *api.ServiceSpec) []string {
 }
 
 // startLoader creates a loader, and returns its task when that is ready. Errors call the task what.
-func (s *server) startLoader(ctx context.Context, st staging, spec api.ServiceSpec, what string) (task api.TaskID, _ error) {
+func (s *server) startLoader(ctx context.Context, st staging, spec api.ServiceSpec, what string, report func(*api.Progress) error) (task api.TaskID, _ error) {
 	id := api.ServiceID(s.NewID())
 	_, err := s.Replica.CommitPlan(ctx, func(*api.Snapshot) ([]api.Change, error) {
 		now := s.Timestamp()
@@ -101,7 +103,7 @@ func (s *server) startLoader(ctx context.Context, st staging, spec api.ServiceSp
 		return "", err
 	}
 	err = s.onNode(ctx, st.node, func(ctx context.Context, _ *api.Node) error {
-		task, err = s.awaitLoader(ctx, id, what)
+		task, err = s.awaitLoader(ctx, id, what, report)
 		return err
 	})
 	return task, err
@@ -134,8 +136,8 @@ func (s *server) finishLoad(ctx context.Context, st staging, report func(*api.Pr
 	return s.startOnResult(ctx, st, report)
 }
 
-// awaitLoader returns the loader's task when it is ready.
-func (s *server) awaitLoader(ctx context.Context, id api.ServiceID, what string) (task api.TaskID, _ error) {
+// awaitLoader returns the loader's task when it is ready. It reports why a started task is not, such as a failed health check.
+func (s *server) awaitLoader(ctx context.Context, id api.ServiceID, what string, report func(*api.Progress) error) (task api.TaskID, _ error) {
 	waits := "it has no task"
 	limited, cancel := context.WithTimeout(ctx, loaderStart)
 	defer cancel()
@@ -144,7 +146,7 @@ func (s *server) awaitLoader(ctx context.Context, id api.ServiceID, what string)
 			return false, errors.New("the service that loads the dump was removed")
 		}
 		for _, t := range find.Tasks(snap, id) {
-			task, waits = t.ID, fmt.Sprintf("it is %s. %s", t.Status.State, t.Reason)
+			task, waits = t.ID, fmt.Sprintf("it is %s. %s", t.Status.State, cmp.Or(t.Status.Message, t.Reason))
 			switch {
 			case t.Status.State.Terminal():
 				return false, fmt.Errorf("%s has ended (%s): %s", what, t.Status.State, t.Status.Message)
@@ -152,6 +154,8 @@ func (s *server) awaitLoader(ctx context.Context, id api.ServiceID, what string)
 				return false, fmt.Errorf("%s cannot start: %s", what, t.Reason)
 			case t.Status.State == api.TaskRunning:
 				return true, nil
+			case t.Status.State == api.TaskStarting && t.Status.Message != "":
+				return false, report(&api.Progress{Step: fmt.Sprintf("waiting up to %s for %s: %s", overview.Duration(loaderStart), what, t.Status.Message)})
 			}
 		}
 		return false, nil

@@ -59,7 +59,7 @@ func (c *catalog) scheduled(one *volumeCopy) bool {
 		return false
 	}
 	return slices.ContainsFunc(c.users[one.volume], func(u user) bool {
-		if one.slot() != 0 {
+		if one.slot() != 0 && !u.Spec.Mode.Global() { // a global service may have the copy of a former replica
 			return one.slot() <= max(u.Spec.Replicas, 1)
 		}
 		return one.state == api.CopyCurrent && len(tasksWith(c.snap, one.volume, one.node)) > 0

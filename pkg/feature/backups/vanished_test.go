@@ -386,3 +386,75 @@ func TestCopyToAnotherDiskOutranksItsOriginal(t *testing.T) {
 	c.loseContainers("n1")
 	c.runs()
 }
+
+func TestAdviceActivatesTheNodeThatMustLoadADump(t *testing.T) {
+	c := newCluster(t, `
+services: {db: {image: postgres, volumes: [data:/data], deploy: {mode: global}}}
+volumes: {data: {x-orch: {backup: {to: offsite, dump: postgres}}}}`)
+	c.backUp("shop_data")
+	c.wipe("n2")
+	c.loseContainers("n2")
+	c.changeNode("n2", func(n *api.Node) { n.Availability = api.AvailabilityPause })
+	c.settle()
+	c.advises("orch node activate n2 && orch volume restore shop_data --from n2")
+
+	c.changeNode("n2", func(n *api.Node) { n.Availability = api.AvailabilityActive })
+	c.until(api.TransferDone, api.TransferRequest{Kind: api.TransferRestore, Volumes: []string{"shop_data"}, From: "n2"})
+	c.runs("shop_db.n1 on n1", "shop_db.n2 on n2", "shop_db.n3 on n3")
+}
+
+func TestDeployWarnsOfACopyThatWasGivenUp(t *testing.T) {
+	c := newCluster(t, withoutPolicy)
+	c.must(c.edit(removeShop))
+	c.must(c.forget("shop_data"))
+	c.changeNode("n1", func(n *api.Node) { n.Availability = api.AvailabilityPause })
+	c.must(c.deploy(withoutPolicy))
+	if !c.warned("volume shop_data starts empty, or with the old copy on n1, because it was given up: `orch node activate n1 && orch volume use shop_data --node n1`") {
+		t.Errorf("warnings: %q", c.warnings)
+	}
+
+	c.changeNode("n1", func(n *api.Node) { n.Availability = api.AvailabilityActive })
+	c.until(api.TransferDone, request(api.TransferUse, "n1"))
+	c.runs("shop_db.1 on n1")
+}
+
+func TestNoEmptyMirrorIsMadeBesideARetiredOne(t *testing.T) {
+	c := newCluster(t, withoutTasks)
+	m := &api.Mirror{MirrorSpec: api.MirrorSpec{Volume: "shop_data", Size: 1 << 30}, ID: "m", Primary: api.MirrorSide{Node: "n1", Hostname: "n1"}}
+	c.commit(api.Mirrors.Put(c.snap(), m.Volume, m))
+	if !volume.Read(c.snap()).MayBeMade(m) {
+		t.Fatal("a mirror without any earlier data may not be made")
+	}
+	c.list("n2", "shop_data_mirror-20260101-120000")
+	if volume.Read(c.snap()).MayBeMade(m) {
+		t.Error("the mirror may be made empty")
+	}
+}
+
+// n1 has lost its copies of two mirrors, and has only their mount points.
+func TestRetiredMirrorsOfOneTaskAreTakenInTurn(t *testing.T) {
+	const date = "_mirror-20260101-120000"
+	c := newCluster(t, withoutTasks)
+	for _, name := range []string{"shop_data", "shop_files"} {
+		c.list("n1", name)
+		c.list("n2", name+date)
+	}
+	c.must(c.deploy("services: {db: {image: db, volumes: [data:/data, files:/files]}}\nvolumes: {data: {}, files: {}}"))
+	for _, name := range []string{"shop_data", "shop_files"} {
+		c.runs()
+		used := c.until(api.TransferDone, api.TransferRequest{Kind: api.TransferUse, Volumes: []string{name}, Content: name + date, Node: "n2"})
+		if got := sources(used); got != name+" as it is to n2" {
+			t.Fatal(got)
+		}
+	}
+	c.runs("shop_db.1 on n2")
+}
+
+func TestGlobalServiceMissesNoCopyOfAFormerReplica(t *testing.T) {
+	c := newCluster(t, oneDatabase)
+	c.backUp("shop_data")
+	c.must(c.edit(removeShop))
+	c.must(c.deploy("services: {db: {image: db, volumes: [data:/data], deploy: {mode: global}}}\nvolumes: {data: {x-orch: {backup: {to: offsite}}}}"))
+	c.setState("n1", api.NodeDown)
+	c.hasNoProblem()
+}
