@@ -22,7 +22,8 @@ type CommandLine func(ctx context.Context, daemon *rpc.Client, args []string, st
 type door struct {
 	prompt string // such as "n1" or "ci@laptop"
 	client *rpc.Client
-	user   string // "": root on a node
+	user   string   // "": root on a node
+	host   *machine // nil: the laptop
 }
 
 // command is one run of orch.
@@ -37,6 +38,8 @@ type command struct {
 	before *api.Snapshot // the state at its start
 	began  time.Time
 	alone  bool // no other command ran meanwhile
+	// interrupt ends it, like Ctrl-C.
+	interrupt func()
 
 	status         int
 	stdout, stderr string
@@ -50,7 +53,7 @@ func (c *command) String() string {
 func (c *command) succeeded() bool { return c.status == 0 }
 
 // on returns the door of a machine's local socket.
-func on(m *machine) door { return door{prompt: m.name, client: m.localClient(nil)} }
+func on(m *machine) door { return door{prompt: m.name, client: m.localClient(nil), host: m} }
 
 // anyDoor chooses a door for an admin, unless the step has its own.
 func (s *step) anyDoor() door {
@@ -90,8 +93,9 @@ func (w *world) execute(c *command) *command {
 	}
 	ctx, interrupt := context.WithCancel(context.WithValue(w.ctx, commandKey{}, c))
 	defer interrupt()
+	c.interrupt = interrupt
 	var stdout, stderr output
-	w.awaitEnd(c, func() string { return stdout.String() + stderr.String() }, interrupt)
+	w.awaitEnd(c, func() string { return stdout.String() + stderr.String() })
 	w.outside(func() { c.status = w.cli(ctx, c.client, c.args, strings.NewReader(c.stdin), &stdout, &stderr) })
 	if ctx.Err() != nil {
 		c.status = exitInterrupted
@@ -116,6 +120,15 @@ func (w *world) begin(c *command) (end func()) {
 	w.commands = append(w.commands, c)
 	w.typed++
 	return func() { w.commands = slices.DeleteFunc(w.commands, func(other *command) bool { return other == c }) }
+}
+
+// endCommands ends the commands that were typed on a machine.
+func (m *machine) endCommands() {
+	for _, c := range m.commands {
+		if c.host == m {
+			c.interrupt()
+		}
+	}
 }
 
 func (w *world) tellOutcome(c *command, line string) {

@@ -64,19 +64,19 @@ var longWaits = []longWait{
 
 var anyOutput = regexp.MustCompile(`\S`)
 
-// awaitEnd is the operator, who looks at a long command. It calls interrupt if the command waits on purpose.
-func (w *world) awaitEnd(c *command, printed func() string, interrupt func()) {
+// awaitEnd is the operator, who looks at a long command. The operator interrupts it if the command waits on purpose.
+func (w *world) awaitEnd(c *command, printed func() string) {
 	runs := func() bool { return slices.Contains(w.commands, c) }
 	w.after(commandPatience, func() {
 		if runs() && w.waitsOnPurpose(c, printed()) {
-			interrupt()
+			c.interrupt()
 		}
 	})
 	w.after(hangTime, func() {
 		switch {
 		case !runs():
 		case w.waitsOnPurpose(c, printed()):
-			interrupt()
+			c.interrupt()
 		default:
 			w.violate(commandsEnd, "%v still runs after %v, and has printed: %s", c, hangTime, printed())
 		}

@@ -205,7 +205,7 @@ func (w *world) checkRows(o opened, placed placement) {
 		w.violate(rowsKept, "%v finds %v in %s, but %v were acknowledged, and are in %s", o.by, o.content.newest, o.volume, l.newest, w.whereIs(l.home))
 	}
 	w.data.ledgers[o.replica] = &ledger{newest: o.content.newest, home: o.content, service: o.by.task.ServiceID, node: o.by.task.NodeID, since: placed}
-	if l == nil && !o.content.written {
+	if !o.content.written && o.content.newest == nil {
 		w.data.ledgers[o.replica].first = o.by.task.ID
 	}
 }

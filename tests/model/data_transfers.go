@@ -66,7 +66,8 @@ func (w *world) replaceLedgers(t *api.Transfer) {
 			inMirror := v.InMirror && r.volume == v.Name && l.home != nil && l.home.mirror != ""
 			wasSetAside := kept != nil && l.home == kept
 			isInPlace := v.From == t.To || v.InMirror
-			if inMirror || wasSetAside && isInPlace {
+			fillsMirror := v.From == "" && r.volume == v.Name && api.Mirrors.Encoded(w.state)[v.Name] != nil // all replicas get this content
+			if inMirror || fillsMirror || wasSetAside && isInPlace {
 				slots = append(slots, r.slot)
 			}
 		}
@@ -99,8 +100,12 @@ func (w *world) leaveOpen(t *api.Transfer) {
 	}
 }
 
-var foreignBackupFirst = limit("foreign-backup-first", newestOffered, "guides/backup.md",
-	"But if version 0.3 has imported another cluster's backup, a restore takes it for one of this cluster.")
+var (
+	foreignBackupFirst = limit("foreign-backup-first", newestOffered, "guides/backup.md",
+		"But if version 0.3 has imported another cluster's backup, a restore takes it for one of this cluster.")
+	undoneRestoreUnknown = limit("undone-restore-unknown", newestOffered, "guides/backup.md",
+		"If you have undone a restore after the time of the state, the restore of a lost volume still skips the backups that the first one had replaced.")
+)
 
 // checkChoice sees a new transfer. Unless a command names a backup or a time, no later backup may have more of the
 // replica's rows than the chosen one. Another cluster's backup counts as older than all own ones.
@@ -112,6 +117,7 @@ func (w *world) checkChoice(t *api.Transfer) {
 	}
 	l, chosen := w.data.ledgers[replicaOf(v.Name, v.Slots[0], v.From)], w.data.snapshots[v.Backup.ID]
 	all, _ := volumerecords.Backups(w.state)
+	namesSkipped := slices.ContainsFunc(t.Warnings, func(said string) bool { return strings.Contains(said, "is newer, but has the data") })
 	for _, b := range all[v.Name] {
 		rows := w.data.snapshots[b.ID].rows
 		newer, foreign := b.At.After(v.Backup.At), chosen.Tags.Cluster != w.state.Cluster.ID
@@ -119,6 +125,7 @@ func (w *world) checkChoice(t *api.Transfer) {
 		switch {
 		case !own, b.Discarded, chosen.rows.has(rows), !newer && !foreign:
 		case !newer && w.beginsOld() && w.excuse(foreignBackupFirst, v.Name):
+		case l.unknown && namesSkipped && w.excuse(undoneRestoreUnknown, v.Name):
 		default:
 			w.violate(newestOffered, "a restore of %s takes %.12s with %v, although %.12s has %v", v.Name, chosen.ID, chosen.rows, b.ID, rows)
 		}
@@ -189,7 +196,7 @@ func decodeEntries(text string) (entries []api.VolumeEntry) {
 // mendVolumes follows the advice about volumes whose node is gone, or whose copies are disputed.
 func mendVolumes(s *step) {
 	s.within(10*time.Second, func() bool { return s.unsettledTasks() == "" })
-	defer s.awaitStubbornLoaders()
+	defer s.awaitSlowLoaders()
 	done := map[string]bool{}
 	for range 8 {
 		p := s.volumeProblem(done)
@@ -203,22 +210,6 @@ func mendVolumes(s *step) {
 			s.orch("%s", strings.TrimPrefix(line, "orch "))
 		}
 	}
-}
-
-// loaderGrace is how long the product waits for the database that has loaded a dump, before it kills it.
-const loaderGrace = 5 * time.Minute
-
-// awaitStubbornLoaders allows for a second one: after a restart of its node's daemon, a dump is loaded again.
-func (s *step) awaitStubbornLoaders() {
-	none := func() bool { return !slices.ContainsFunc(s.allContainers(), isStubbornLoader) }
-	for try := 0; try < 2 && !none(); try++ {
-		s.within(loaderGrace+time.Minute, none)
-		s.sleep(s.ctx, 10*time.Second)
-	}
-}
-
-func isStubbornLoader(c *container) bool {
-	return c.isRunning() && c.program().ignores && strings.HasPrefix(c.task.ServiceName, api.ScratchPrefix)
 }
 
 func (s *step) volumeProblem(done map[string]bool) *api.Problem {

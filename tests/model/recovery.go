@@ -69,6 +69,7 @@ func loseMachine(s *step) {
 	id := m.identity.Node
 	m.lose()
 	m.destroyDisk()
+	m.endCommands()
 	s.sleep(s.ctx, s.awhile())
 	if other := pick(s, s.voters()); other != nil && s.chance(40) { // the leader has to refuse if it needs that one
 		s.demote(other)

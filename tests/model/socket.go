@@ -92,7 +92,8 @@ func (s *step) docker(line string, calls func(docker) error) *command {
 	must(err)
 	ctx, interrupt := context.WithCancel(s.ctx)
 	defer interrupt()
-	s.awaitEnd(c, printsNothing, interrupt)
+	c.interrupt = interrupt
+	s.awaitEnd(c, printsNothing)
 	s.outside(func() { err = calls(docker{socket, ctx}) })
 	if err != nil {
 		c.status, c.stderr = 1, fmt.Sprintln("orch:", err)

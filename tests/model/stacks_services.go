@@ -100,7 +100,8 @@ func updateAsOldClient(s *step) {
 	defer s.begin(c)()
 	ctx, interrupt := context.WithCancel(s.ctx)
 	defer interrupt()
-	s.awaitEnd(c, printsNothing, interrupt)
+	c.interrupt = interrupt
+	s.awaitEnd(c, printsNothing)
 	if _, err := call(ctx, s.world, at.client, api.CallUpdate, request); err != nil {
 		s.say("# it failed: %.200s", err)
 	}

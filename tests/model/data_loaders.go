@@ -1,0 +1,48 @@
+package model
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+// A loader is the temporary database into which a restore loads a dump.
+
+// How long the product waits for a loader to become healthy, and to shut down.
+const (
+	loaderStart = 30 * time.Minute
+	loaderGrace = 5 * time.Minute
+)
+
+var slowLoader = limit("slow-loader", settles, "guides/backup.md",
+	"The temporary database gets 30 minutes to become ready, and at least 5 minutes to shut down.")
+
+// awaitSlowLoaders allows for a second one: after a restart of its node's daemon, a dump is loaded again.
+func (s *step) awaitSlowLoaders() {
+	for range 2 {
+		slow := slices.DeleteFunc(s.allContainers(), func(c *container) bool { return loaderPatience(c) == 0 })
+		if len(slow) == 0 {
+			return
+		}
+		for _, c := range slow {
+			s.excuse(slowLoader, c)
+			s.within(loaderPatience(c)+time.Minute, func() bool { return !c.isRunning() })
+		}
+		s.sleep(s.ctx, 10*time.Second)
+	}
+}
+
+// loaderPatience returns how long a running loader may keep a restore waiting. It returns 0 for any other container.
+func loaderPatience(c *container) time.Duration {
+	switch {
+	case !c.isRunning() || !strings.HasPrefix(c.task.ServiceName, api.ScratchPrefix):
+		return 0
+	case c.program().sick && c.state.Health != api.HealthNone:
+		return loaderStart
+	case c.program().ignores:
+		return loaderGrace
+	}
+	return 0
+}
