@@ -9,7 +9,6 @@ import (
 	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/pki"
 	"github.com/orch-dev/orch/pkg/rpc"
-	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // showsLastKnown has the procedures that work on a restarted manager before there is a leader. They
@@ -53,9 +52,11 @@ func (s *Server) AuthorizeUser(id api.NodeID, procedure string) error {
 	return s.authorize(rpc.Caller{Identity: pki.Identity{Role: api.RoleUser, Node: id}}, procedure)
 }
 
-// whileAllowed cancels a user's request as soon as the user loses access, or a part of it.
+var errAccessNarrowed = api.Errorf(api.CodeUnavailable, "an admin has changed this user's access meanwhile: check whether the change was made, and try again")
+
+// whileAllowed cancels a user's request as soon as the user loses access, or a part of it. The cause is for the user.
 func (s *Server) whileAllowed(r *http.Request) (*http.Request, context.CancelFunc) {
-	ctx, cancel := context.WithCancel(r.Context())
+	ctx, cancel := context.WithCancelCause(r.Context())
 	id := rpc.CallerOf(ctx).Node
 	scope := func() *api.Scope {
 		if user := s.Replica.LastKnown().Cluster.User(id); user != nil {
@@ -65,10 +66,14 @@ func (s *Server) whileAllowed(r *http.Request) (*http.Request, context.CancelFun
 	}
 	first := scope()
 	go func() {
-		defer cancel()
-		wait.Until(ctx, s.Replica.Changed, func() bool { return s.AuthorizeUser(id, r.URL.Path) != nil || !scope().Includes(first) })
+		cancel(s.Replica.Await(ctx, func(*api.Snapshot) (bool, error) {
+			if err := s.AuthorizeUser(id, r.URL.Path); err != nil || scope().Includes(first) {
+				return false, err
+			}
+			return false, errAccessNarrowed
+		}))
 	}()
-	return r.WithContext(ctx), cancel
+	return r.WithContext(ctx), func() { cancel(nil) }
 }
 
 // MayForward checks whether a node may forward calls for others: only managers may,

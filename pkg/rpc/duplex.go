@@ -139,7 +139,8 @@ func HandleDuplex[Req any](m *Mux, procedure string, fn func(context.Context, *R
 		if err := GuardOf(ctx).Request(ctx, req); err != nil {
 			return toWire(err)
 		}
-		return toWire(fn(ctx, req, &Duplex{send: stream.Send, receive: stream.Receive, close: func() {}}))
+		err = fn(ctx, req, &Duplex{send: stream.Send, receive: stream.Receive, close: func() {}})
+		return toWire(withCause(ctx, err))
 	}, append(options(), connect.WithReadMaxBytes(maxFrame))...)
 	m.add(procedure, handler.ServeHTTP)
 }

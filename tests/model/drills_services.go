@@ -119,6 +119,16 @@ var waitDrills = []drill{
 		})
 		d.typeAdvised(d.mustFail("n2 is a worker again", "node promote n2"), "orch node promote")
 	}},
+	{name: "a user is removed during a command", run: func(d drilling) {
+		d.openBank(hourly)
+		laptop, _ := d.signUp(admin)
+		d.spawn(func() {
+			d.sleep(d.ctx, 100*time.Millisecond)
+			d.mustSucceed(d.orchAt(on(d.node(1)), "user rm %s", admin))
+		})
+		d.door = &laptop
+		d.mustFail("this user was removed", "volume move bank_data --node n3")
+	}},
 	{name: "a drain waits", run: func(d drilling) {
 		d.onlyOn(d.node(2), func() { d.must("service create --name web --stop-grace-period 100s app:%s", tagStubborn) })
 		d.expectLongWait("node drain n2")
