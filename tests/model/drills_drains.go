@@ -33,6 +33,15 @@ var drainDrills = []drill{
 		})
 		d.mustFail("no longer drained", "node drain n2")
 	}},
+	{name: "a departure is undone", run: func(d drilling) {
+		d.onlyOn(d.node(2), func() { d.must("service create --name web --mode global app:%s", tagStubborn) })
+		d.spawn(func() {
+			d.sleep(d.ctx, time.Second)
+			d.mustSucceed(d.orchAt(on(d.node(1)), "node activate n2"))
+		})
+		d.door = new(on(d.node(2)))
+		d.mustFail("not drained any more", "leave --yes")
+	}},
 	{name: "a drain meets a paused second copy", mirrors: true, run: func(d drilling) {
 		d.openMirroredBank(400)
 		d.must("service scale bank_db=0") // else the drain names the task that stays

@@ -30,6 +30,8 @@ const (
 	leavePoll = 100 * time.Millisecond
 	// forceTimeout limits the wait of `orch leave --force` for a manager.
 	forceTimeout = 15 * time.Second
+	// drainPatience is how long the node's view may lack its drain. The view may only be behind.
+	drainPatience = 30 * time.Second
 )
 
 // Depart moves the node's tasks elsewhere, makes a manager a worker, and removes the node from
@@ -51,6 +53,9 @@ func (n Node) Depart(ctx context.Context, req *api.LeaveRequest, tell func(*api.
 		return fmt.Errorf("ask to leave: %w", err)
 	}
 	err = n.awaitTasks(ctx, volumes, tell)
+	if errors.Is(err, errNotDrained) {
+		return err
+	}
 	if err == nil {
 		err = await(ctx, tell, n.hooksLeft)
 	}
@@ -84,8 +89,15 @@ func codeOf(err error) api.Code {
 
 // awaitTasks waits until the node has no tasks. It warns if a task finds no other node.
 func (n Node) awaitTasks(ctx context.Context, volumes api.VolumeFate, tell func(*api.LeaveProgress) error) error {
-	warned := ""
+	ctx, giveUp := context.WithCancelCause(ctx)
+	defer giveUp(nil)
+	warned, drained := "", time.Now()
 	return await(ctx, tell, func() string {
+		if n.isDrained(n.View()) {
+			drained = time.Now()
+		} else if time.Since(drained) > drainPatience {
+			giveUp(errNotDrained)
+		}
 		if why := n.whyKept(); why != "" && why != warned {
 			warned = why
 			_ = tell(&api.LeaveProgress{Warning: why}) // ctx ends with the stream
@@ -94,11 +106,17 @@ func (n Node) awaitTasks(ctx context.Context, volumes api.VolumeFate, tell func(
 	})
 }
 
+var errNotDrained = api.Errorf(api.CodeConflict, "this node stays in the cluster, because it is not drained any more, as after `orch node activate`: keep it, or run `orch leave` again")
+
+func (n Node) isDrained(view *api.Snapshot) bool {
+	return view != nil && view.Nodes[n.ID] != nil && view.Nodes[n.ID].Availability == api.AvailabilityDrain
+}
+
 // tasksLeft returns a progress line while the node drains, and "" once it has no tasks. With
 // VolumesAwaited it also stops the tasks that cannot move: see stranded.
 func (n Node) tasksLeft(ctx context.Context, volumes api.VolumeFate) string {
 	view, self := n.View(), n.ID
-	if view == nil || view.Nodes[self] == nil || view.Nodes[self].Availability != api.AvailabilityDrain {
+	if !n.isDrained(view) {
 		return "this node gets no more tasks"
 	}
 	var left []string
@@ -192,7 +210,7 @@ func await(ctx context.Context, tell func(*api.LeaveProgress) error, remains fun
 			}
 		}
 		if !wait.Sleep(ctx, leavePoll) {
-			return ctx.Err()
+			return context.Cause(ctx)
 		}
 	}
 }
