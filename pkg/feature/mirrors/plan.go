@@ -10,8 +10,12 @@ import (
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
-// faultMemory is how long the leader avoids a node that could not mount or fill a copy.
-const faultMemory = 10 * time.Minute
+const (
+	// faultMemory is how long the leader avoids a node that could not mount or fill a copy.
+	faultMemory = 10 * time.Minute
+	// lastCopyMemory is that time for a current second copy, while the primary fails too: the tasks have no other copy.
+	lastCopyMemory = time.Minute
+)
 
 // planner changes its own copies of the records. It never marks a copy as stale or as current: only the primary does.
 type planner struct {
@@ -80,11 +84,18 @@ func Plan(snap *api.Snapshot, now time.Time, newID func() string) (changes []api
 	return changes, wake
 }
 
-// forgetOldFaults removes the faults of m that are older than faultMemory. It returns when the next one is that old.
+// forgetOldFaults removes the faults of m whose nodes get another try. It returns when the next one does.
 func forgetOldFaults(m *api.Mirror, now time.Time) (next time.Time) {
-	maps.DeleteFunc(m.Faults, func(_ api.NodeID, f api.MirrorFault) bool { return now.Sub(f.At).Abs() >= faultMemory })
-	for _, f := range m.Faults {
-		next = feature.Sooner(next, f.At.Add(faultMemory))
+	isDown := m.Current && volume.HasFailed(m, m.Primary.Node)
+	memory := func(node api.NodeID) time.Duration {
+		if isDown && node == m.Second.Node {
+			return lastCopyMemory
+		}
+		return faultMemory
+	}
+	maps.DeleteFunc(m.Faults, func(node api.NodeID, f api.MirrorFault) bool { return now.Sub(f.At).Abs() >= memory(node) })
+	for node, f := range m.Faults {
+		next = feature.Sooner(next, f.At.Add(memory(node)))
 	}
 	return next
 }

@@ -69,9 +69,9 @@ func TestMissingCopy(t *testing.T) {
 	w.has("data", "b=a next:c")
 	w.propose("data", "b", volume.Proposal{Kind: volume.Fail, Why: "its copy is missing"})
 	w.has("data", "b=a next:c mount") // both nodes have failed, so the leader does not promote node a
-	w.now = w.now.Add(faultMemory / 2)
+	w.now = w.now.Add(lastCopyMemory / 2)
 	w.propose("data", "b", volume.Proposal{Kind: volume.Fail, Why: "its copy is still missing"})
-	w.now = w.now.Add(faultMemory / 2)
+	w.now = w.now.Add(lastCopyMemory / 2)
 	w.lead()
 	w.has("data", "a=b next:c")
 }

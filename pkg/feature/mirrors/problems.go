@@ -134,6 +134,9 @@ func (g *group) whyFailed(m *api.Mirror) (why, do string) {
 	if m.Current && !volume.HasFailed(m, m.Second.Node) && !g.secondIsRemoved(m) {
 		return why, "bring " + m.Second.Hostname + " back, which has a current copy"
 	}
+	if m.Current && !g.secondIsRemoved(m) {
+		why += ". The current copy on " + m.Second.Hostname + " has failed too, and is tried each minute: " + m.Faults[m.Second.Node].Why
+	}
 	return why, "fix that, and orch tries again. Or rescue the files from its image (docs/guides/mirrors.md, \"Without orch\"), or " + g.restoreOrForget(m.Volume)
 }
 
