@@ -27,16 +27,32 @@ func (e Restart) apply(p *Plan) error {
 	}
 	for _, id := range api.SortedKeys(tasks) {
 		outcome := Outcome{Service: p.after.Services[id], Action: api.ActionRestarted}
+		for _, t := range absentBeside(p.after, id, tasks[id]) {
+			p.markRestart(t)
+		}
 		for _, t := range tasks[id] {
-			next := *t
-			next.Moving = api.ReasonRestarted.Text()
-			next.Note(p.in.Now, next.Moving)
-			p.Add(api.Change{Task: &next})
+			p.markRestart(t)
 			outcome.Tasks = append(outcome.Tasks, p.after.TaskName(t))
 		}
 		p.Outcomes = append(p.Outcomes, outcome)
 	}
 	return nil
+}
+
+// markRestart has a task replaced.
+func (p *Plan) markRestart(t *api.Task) {
+	next := *t
+	next.Moving = api.ReasonRestarted.Text()
+	next.Note(p.in.Now, next.Moving)
+	p.Add(api.Change{Task: &next})
+}
+
+// absentBeside returns the other tasks of some tasks' slots that may go on when their nodes return.
+func absentBeside(snap *api.Snapshot, service api.ServiceID, tasks []*api.Task) []*api.Task {
+	return slices.DeleteFunc(find.Tasks(snap, service), func(o *api.Task) bool {
+		sharesSlot := func(t *api.Task) bool { return t.SlotKey() == o.SlotKey() }
+		return !o.Absent() || slices.Contains(tasks, o) || !slices.ContainsFunc(tasks, sharesSlot)
+	})
 }
 
 // named returns the services and the tasks that the request names, each once.

@@ -55,6 +55,8 @@ func (a *absences) obstacle(t *api.Task) string {
 	switch {
 	case !node.Info.Has(api.FeatureAbsence):
 		return "its node runs an older version of orch"
+	case t.Status.Removed: // after the time of a restored state
+		return "its node has removed it"
 	case svc == nil:
 		return "the service was removed"
 	case svc.Spec.Job != nil, svc.Spec.OnAddressChange != nil:

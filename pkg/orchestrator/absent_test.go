@@ -156,3 +156,16 @@ func TestTaskThatFailedWhileAbsentIsNotRepeated(t *testing.T) {
 		t.Errorf("%d tasks serve after the removal of its node", n)
 	}
 }
+
+// The node has removed the task after the time of a restored state, and repeats that status. No other report follows.
+func TestRemovedOrphanIsNotAwaited(t *testing.T) {
+	c, task := withAbsentTask(t, oneOnEachNode)
+	removed := *c.snap.Tasks[task.ID]
+	removed.Status.Removed = true
+	c.commit([]api.Change{{Task: &removed}})
+	c.changeNode("n0", isBack)
+	c.rest(t)
+	if c.serving("app") != 2 {
+		t.Errorf("%d tasks serve", c.serving("app"))
+	}
+}

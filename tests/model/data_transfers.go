@@ -125,7 +125,7 @@ func (w *world) checkChoice(t *api.Transfer) {
 		switch {
 		case !own, b.Discarded, chosen.rows.has(rows), !newer && !foreign:
 		case !newer && w.beginsOld() && w.excuse(foreignBackupFirst, v.Name):
-		case l.unknown && namesSkipped && w.excuse(undoneRestoreUnknown, v.Name):
+		case namesSkipped && w.wasRewound(l.since.at) && w.excuse(undoneRestoreUnknown, v.Name):
 		default:
 			w.violate(newestOffered, "a restore of %s takes %.12s with %v, although %.12s has %v", v.Name, chosen.ID, chosen.rows, b.ID, rows)
 		}

@@ -129,6 +129,17 @@ var waitDrills = []drill{
 		d.door = &laptop
 		d.mustFail("this user was removed", "volume move bank_data --node n3")
 	}},
+	{name: "a restart waits for an absent task", run: func(d drilling) {
+		d.openBank(hourly)
+		first := d.node(2).engine.holders("bank_data")
+		d.node(2).killDaemon()
+		d.sleep(d.ctx, 10*time.Second)
+		d.after(3*time.Second, d.node(2).startDaemon)
+		d.must("restart bank_db.1")
+		if first[0].isRunning() {
+			d.violate(successIsTrue, "%v was not restarted", first[0])
+		}
+	}},
 	{name: "a drain waits", run: func(d drilling) {
 		d.onlyOn(d.node(2), func() { d.must("service create --name web --stop-grace-period 100s app:%s", tagStubborn) })
 		d.expectLongWait("node drain n2")

@@ -180,7 +180,7 @@ func (o *outcome) counts(svc *api.Service, c *container) bool {
 		o.excuse(exitUnwatched, o.command)
 	}
 	before := o.command.before.Tasks[c.task.ID]
-	return before == nil && c.task.Meta.Created > o.command.before.Index || before != nil && !before.Status.State.Terminal()
+	return before == nil && c.task.Meta.Created > o.command.before.Index || before != nil && !before.HasEnded()
 }
 
 // isLost reports whether the managers have given a container up, because its node or its engine does not respond.
