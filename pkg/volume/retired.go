@@ -38,7 +38,7 @@ func (r *Records) Retired(name string) (all []RetiredCopy) {
 
 // retiredSince returns the newest retired copy if it was written after a plain copy's generation and its last task began.
 func (r *Records) retiredSince(c *Copy) *RetiredCopy {
-	all := r.Retired(c.Volume)
+	all := slices.Concat(r.Retired(c.Volume), r.setAsideFrom(c))
 	if len(all) == 0 {
 		return nil
 	}
@@ -48,11 +48,28 @@ func (r *Records) retiredSince(c *Copy) *RetiredCopy {
 			since = max(since, numberAt(t.CreatedAt))
 		}
 	}
-	if newest := all[len(all)-1]; numberAt(newest.At) > since {
+	if newest := slices.MaxFunc(all, compareRetired); numberAt(newest.At) > since {
 		return &newest
 	}
 	return nil
 }
+
+// setAsideFrom returns the plain data that mirrors have set aside on the node of a copy whose mirror is not made. If the
+// mirror was made after the time of the state, that copy is only a mount point.
+func (r *Records) setAsideFrom(c *Copy) (all []RetiredCopy) {
+	n := r.snap.Nodes[c.Node]
+	if n == nil || r.mirrors[c.Volume] == nil {
+		return nil
+	}
+	for _, name := range n.Info.Volumes {
+		if of, at, isPlain := cutDate(name, plainMark); isPlain && of == c.Volume {
+			all = append(all, RetiredCopy{name, n, at})
+		}
+	}
+	return all
+}
+
+func compareRetired(a, b RetiredCopy) int { return a.At.Compare(b.At) }
 
 // awaitsRetired reports whether a volume has retired copies, and no copy that a task has used or a user has given up.
 func (r *Records) awaitsRetired(v *Volume) bool {
@@ -74,7 +91,7 @@ func (r *Records) findRetired() map[string][]RetiredCopy {
 		}
 	}
 	for _, all := range retired {
-		slices.SortStableFunc(all, func(a, b RetiredCopy) int { return a.At.Compare(b.At) })
+		slices.SortStableFunc(all, compareRetired)
 	}
 	return retired
 }

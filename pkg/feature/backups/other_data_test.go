@@ -404,3 +404,19 @@ func TestNewMirrorBeginsWithTheStampedCopyOfAnyReplica(t *testing.T) {
 		t.Errorf("the nodes of the replicas (-want +got):\n%s", diff)
 	}
 }
+
+// After the time of the state, the mirror was made, and n1 has lost that copy.
+func TestRestoredStateMakesNoMirrorOfItsMountPoint(t *testing.T) {
+	const plain = "shop_data_plain-20260103-120000"
+	c := newCluster(t, withoutPolicy)
+	c.commit(api.Mirrors.Put(c.snap(), "shop_data", &api.Mirror{MirrorSpec: api.MirrorSpec{Volume: "shop_data", Size: 1 << 30}, Cluster: 1}))
+	restore := c.saveState()
+	c.now = c.now.Add(3 * day)
+	c.list("n1", plain)
+	restore()
+	m := &api.Mirror{MirrorSpec: api.MirrorSpec{Volume: "shop_data"}, Primary: api.MirrorSide{Node: "n1"}}
+	if volume.Read(c.snap()).MayBeMade(m) {
+		t.Error("the mirror may be made")
+	}
+	c.advises("orch volume use shop_data --content " + plain + " --node n1")
+}
