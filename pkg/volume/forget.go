@@ -117,7 +117,9 @@ func (r *Records) forgetVanished(v *Volume, nodes []api.NodeID) ([]api.Change, *
 // forgetReplaced gives up the copies whose stamps tell about unknown data of slots that have no copy any more. Otherwise
 // their tasks would go on waiting, now for that data.
 func (r *Records) forgetReplaced(v *Volume) {
-	before, unknown := v.clone(), r.slotsWithUnknownData(v)
+	before, lasting := v.clone(), v.clone()
+	lasting.Copies = slices.DeleteFunc(lasting.Copies, func(c Copy) bool { return c.Abandoned && r.snap.Nodes[c.Node] == nil }) // see followNode
+	unknown := r.slotsWithUnknownData(lasting)
 	awaits := func(slot int) bool { return slices.Contains(unknown, slot) && v.Current(slot) == nil }
 	for _, id := range r.Listed(v.Name) {
 		n := r.snap.Nodes[id]

@@ -420,3 +420,20 @@ func TestRestoredStateMakesNoMirrorOfItsMountPoint(t *testing.T) {
 	}
 	c.advises("orch volume use shop_data --content " + plain + " --node n1")
 }
+
+// The stamp on n1 still tells of the copy that the user gives up.
+func TestForgetBesideAnOldCopyOfARejoinedNode(t *testing.T) {
+	c := newCluster(t, withoutPolicy)
+	c.until(api.TransferDone, request(api.TransferMove, "n2"))
+	again := *c.snap().Nodes["n1"]
+	c.recover()
+	again.ID, again.Meta, again.Role = "again", api.Meta{}, api.RoleWorker
+	c.commit([]api.Change{{Node: &again}}, nil)
+	c.settle()
+	c.runs()
+
+	c.must(c.forget("shop_data"))
+	if len(c.running()) != 1 {
+		t.Errorf("running: %q", c.running())
+	}
+}
