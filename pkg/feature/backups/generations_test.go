@@ -204,7 +204,7 @@ func TestAMoveKeepsNoBackupForEver(t *testing.T) {
 func TestRestorePrefersItsOwnClustersBackup(t *testing.T) {
 	c := newCluster(t, oneDatabase)
 	add := func(id, cluster string, age time.Duration) {
-		imported, err := unknownBackups(c.snap(), c.offsite(), []restic.Snapshot{{ID: id, Time: c.now.Add(-age), Host: "n1", Tags: backupTags(cluster, "shop_data")}})
+		imported, err := unknownBackups(c.snap(), c.now, c.offsite(), []restic.Snapshot{{ID: id, Time: c.now.Add(-age), Host: "n1", Tags: backupTags(cluster, "shop_data")}})
 		c.must(err)
 		c.commit(backupRecords.Put(c.snap(), id, imported[0]))
 	}

@@ -120,7 +120,7 @@ func TestWhichSnapshotsAreForgotten(t *testing.T) {
 	}
 
 	var imported []string
-	unknown, err := unknownBackups(c.snap(), c.offsite(), found)
+	unknown, err := unknownBackups(c.snap(), c.now, c.offsite(), found)
 	for _, b := range unknown {
 		imported = append(imported, b.ID)
 	}

@@ -91,7 +91,7 @@ func (f *Fetched) planListing(snap *api.Snapshot, st *store, found listing) (cha
 	exists := idsOf(found.snapshots)
 	changes, errGone := planForget(snap, func(b *api.VolumeBackup) bool { return b.Store == name && !exists[b.ID] })
 	own := slices.DeleteFunc(slices.Clone(found.snapshots), func(sn restic.Snapshot) bool { return sn.Tags.Cluster != snap.Cluster.ID })
-	newer, err := unknownBackups(snap, st, own)
+	newer, err := unknownBackups(snap, f.saved, st, own)
 	if err := errors.Join(errGone, err); err != nil || len(newer) == 0 {
 		return changes, err
 	}

@@ -138,3 +138,15 @@ func TestStoreInUseIsNotRemoved(t *testing.T) {
 	c.until(api.TransferCopying, request(api.TransferRestore, ""))
 	wantRefusal(t, c.asAdmin(planStoreRemoval(c.snap(), "offsite", true)), "the restore of shop_data on n1 has not ended, and it reads the backup")
 }
+
+func TestBackupFromTheFutureHidesNoNewerOne(t *testing.T) {
+	c := newCluster(t, oneDatabase)
+	c.record("dated by a wrong clock", -day, nil)
+	f := &Fetched{saved: c.now}
+	c.commit(f.planListing(c.snap(), c.offsite(), listing{snapshots: []restic.Snapshot{
+		{ID: "dated by a wrong clock"}, {ID: "later", Time: c.now.Add(time.Hour), Tags: backupTags("c", "shop_data")},
+	}}))
+	if diff := cmp.Diff([]string{"dated by a wrong clock", "later"}, api.SortedKeys(backupRecords.Encoded(c.snap()))); diff != "" {
+		t.Errorf("the backups (-want +got):\n%s", diff)
+	}
+}

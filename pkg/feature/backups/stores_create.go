@@ -99,7 +99,7 @@ func (s *server) createStore(ctx context.Context, req *api.CreateStoreRequest) (
 	}
 	s.Log.Info("store added", "store", req.Name, "location", req.Repository)
 	res.Key = st.Key
-	unknown, err := unknownBackups(s.Replica.Snapshot(), st, found)
+	unknown, err := unknownBackups(s.Replica.Snapshot(), s.Timestamp(), st, found)
 	if err == nil {
 		res.Imported, err = len(unknown), commitInBatches(ctx, s, unknown, planBackups)
 	}
@@ -250,10 +250,11 @@ func isBackup(sn restic.Snapshot) bool {
 }
 
 // unknownBackups returns records for the snapshots that have none, oldest first. It leaves out this cluster's
-// snapshots from before a copy's newest record: they have expired, or their backup has failed.
-func unknownBackups(snap *api.Snapshot, st *store, found []restic.Snapshot) (unknown []*api.VolumeBackup, _ error) {
+// snapshots from before a copy's newest record: they have expired, or their backup has failed. A record from after
+// asOf, the time of the state, does not count for that: a wrong clock has dated it.
+func unknownBackups(snap *api.Snapshot, asOf time.Time, st *store, found []restic.Snapshot) (unknown []*api.VolumeBackup, _ error) {
 	known, newest := backupRecords.Encoded(snap), map[string]time.Time{}
-	all, err := backupsOf(snap, func(*api.VolumeBackup) bool { return true })
+	all, err := backupsOf(snap, func(b *api.VolumeBackup) bool { return !b.At.After(asOf) })
 	for _, b := range all {
 		if key := keyOf(b); b.Store == st.Access.Name && cmp.Or(b.Cluster, snap.Cluster.ID) == snap.Cluster.ID && b.At.After(newest[key]) {
 			newest[key] = b.At
