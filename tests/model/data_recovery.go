@@ -68,7 +68,9 @@ func (w *world) nodesTell(o opened, l *ledger, placed placement) bool {
 	isLater := func(s api.VolumeStamp) bool { return s.Latest > own.Number && slices.Contains(s.Slots, o.slot) }
 	for _, n := range placed.state.Nodes {
 		holds := func(name string) bool { return l.home != nil && w.whereIs(l.home) == name+" on "+n.Hostname }
-		if isLater(n.Info.Stamps[o.volume]) || slices.ContainsFunc(n.Info.Volumes, holds) {
+		m := w.machineOf(n.ID)
+		isWiped := m != nil && m.engine.hasLostStamp(o.volume) // its report is from before the loss
+		if isLater(n.Info.Stamps[o.volume]) && !isWiped || slices.ContainsFunc(n.Info.Volumes, holds) {
 			return true
 		}
 	}

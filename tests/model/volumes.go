@@ -127,6 +127,12 @@ func (e *engine) stampOf(v *volume) (api.VolumeStamp, bool) {
 	return v.stamp, true
 }
 
+// hasLostStamp reports whether a volume is missing, or was made anew.
+func (e *engine) hasLostStamp(name string) bool {
+	v := e.volumes[name]
+	return v == nil || v.stampedBy == ""
+}
+
 // holders returns the containers, in any state, that have a volume.
 func (e *engine) holders(name string) []*container {
 	return slices.DeleteFunc(api.Sorted(e.containers), func(c *container) bool {
