@@ -85,7 +85,7 @@ func (b *base) enterEpoch(epoch uint64, last api.Index, begin func() error) erro
 	set := func(epoch uint64, begins *identity.Recovery) error {
 		return b.id.Update(func(id *identity.Identity) { id.Epoch, id.Begins = epoch, begins })
 	}
-	if err := set(epoch, &identity.Recovery{Before: before.Epoch, Last: last}); err != nil {
+	if err := set(epoch, &identity.Recovery{Before: before.Epoch, Last: last, Earlier: before.Begins}); err != nil {
 		return err
 	}
 	err := begin()
@@ -105,7 +105,7 @@ func (b *base) settleEpoch() error {
 	if err != nil || began {
 		return err
 	}
-	return b.id.Update(func(id *identity.Identity) { id.Epoch, id.Begins = begins.Before, nil })
+	return b.id.Update(func(id *identity.Identity) { id.Epoch, id.Begins = begins.Before, begins.Earlier })
 }
 
 // completeRecovery writes the new epoch and the only manager into the state. Until then, new

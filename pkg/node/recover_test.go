@@ -74,6 +74,18 @@ func TestKilledInRecovery(t *testing.T) {
 			t.Errorf("killed %s: on disk it is in epoch %d, want %d", tt.name, kept, tt.epoch)
 		}
 	}
+
+	// A second recovery is killed before it begins. The first one must still be completed, or no plan is committed.
+	if kept, err = raft.Survivor(); err != nil {
+		t.Fatal(err)
+	}
+	if err := n.enterEpoch(9, kept.Last, func() error { return nil }); err != nil {
+		t.Fatal(err)
+	}
+	again := testNode(t, dir)
+	if err := again.settleEpoch(); err != nil || again.id.Epoch() != 8 || again.id.Get().Begins == nil {
+		t.Errorf("after the second recovery it is in epoch %d, which begins: %+v, %v", again.id.Epoch(), again.id.Get().Begins, err)
+	}
 }
 
 // alone is the worker of a manager without an agent.

@@ -77,6 +77,8 @@ type Identity struct {
 type Recovery struct {
 	Before uint64    `json:"before"` // the epoch before the recovery
 	Last   api.Index `json:"last"`   // the newest log entry before the recovery
+	// Earlier is a recovery that had begun, and was not complete when this one began.
+	Earlier *Recovery `json:"earlier,omitempty"`
 }
 
 // New returns the identity of a node that was never in a cluster.
