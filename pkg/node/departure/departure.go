@@ -93,7 +93,7 @@ func (n Node) awaitTasks(ctx context.Context, volumes api.VolumeFate, tell func(
 	defer giveUp(nil)
 	warned, drained := "", time.Now()
 	return await(ctx, tell, func() string {
-		if n.isDrained(n.View()) {
+		if view := n.View(); view == nil || view.Nodes[n.ID] == nil || n.isDrained(view) {
 			drained = time.Now()
 		} else if time.Since(drained) > drainPatience {
 			giveUp(errNotDrained)
