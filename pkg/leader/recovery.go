@@ -14,7 +14,7 @@ import (
 // The gossip key stays in use, whatever its age: nodes that do not know self's address find it
 // through gossip. If self was ready it stays ready, because a node that is down loses its tasks.
 func PlanAlone(snap *api.Snapshot, self *api.Node, epoch uint64, now time.Time) []api.Change {
-	recorded := volume.PlanRecord(snap) // so that tasks wait for volumes on the previous managers
+	recorded := volume.PlanRewind(snap, now) // so that tasks wait for volumes on the previous managers
 	cluster := *snap.With(recorded).Cluster
 	cluster.Epoch, cluster.GossipKeySince, cluster.NextGossipKey = epoch, now, nil
 	changes := api.Merge(recorded, []api.Change{{Cluster: &cluster}})

@@ -30,7 +30,7 @@ import (
 func (m *member) listFeatures() feature.List {
 	return feature.List{
 		deployers.New(),
-		volumes.New(volumes.Config{Engine: m.engine, View: m.view, Changed: m.agent.Changed, Log: m.log}),
+		volumes.New(volumes.Config{Engine: m.engine, View: m.view, Changed: m.agent.Changed, MirrorIsMounted: m.mirrors.IsMounted, Log: m.log}),
 		mirrors.New(m.mirrors),
 		backups.New(backups.Config{
 			Hostname: m.Hostname, Engine: m.engine, Peers: m.peers, View: m.view, Log: m.log.With("part", "backups"),

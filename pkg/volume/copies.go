@@ -189,6 +189,9 @@ func (r *Records) followNode(c *Copy, v *Volume, mounted map[place]bool) bool {
 	if n == nil {
 		return !c.Abandoned && c.Slot != 0
 	}
+	if c.isWaiver() && (r.IsMirrored(v.Name) || slices.ContainsFunc(v.Copies, func(o Copy) bool { return !o.Abandoned && o.wasSeen() })) {
+		return false
+	}
 	c.Hostname, c.Reported = n.Hostname, c.Reported || n.Info.HasVolume(c.Volume)
 	gone := c.Reported && n.Info.LacksVolume(c.Volume)
 	return !gone || !c.Abandoned || mounted[place{c.Volume, c.Node, c.Slot}]

@@ -18,7 +18,7 @@ func (r *Records) isRestored() bool { return r.snap.Cluster != nil && r.snap.Clu
 type Dispute struct {
 	// Newer has the newer data. It is nil if only the stamp of the replaced copy tells about that data.
 	Newer *api.Node
-	// Unproven: neither copy has a stamp, so the copy on Newer may also be a leftover.
+	// Unproven: no stamp tells of the newer data, so Newer or Retired may also be a leftover.
 	Unproven bool
 	// Retired has the newer data if that has gone into a mirror. Newer is then nil.
 	Retired *RetiredCopy
@@ -49,7 +49,7 @@ func (r *Records) Dispute(name string, slot int) (dispute *Dispute) {
 		return cmp.Or(r.disputeWithoutStamps(c), r.disputeWithRetired(c))
 	}
 	if dispute.Newer == nil {
-		dispute.Retired = r.retiredSince(c)
+		dispute.Retired = retiredSince(r.Retired(name), latest)
 	}
 	return dispute
 }
@@ -60,10 +60,11 @@ func (r *Records) disputeWithRetired(c *Copy) *Dispute {
 	if !c.Used.IsBeforeGroupOf(r.snap.Index) || r.lossOn(r.Get(c.Volume), c.Node) != NoCause {
 		return nil
 	}
-	if retired := r.retiredSince(c); retired != nil && r.mayHaveMoved(c) {
-		return &Dispute{Retired: retired}
+	retired := retiredSince(slices.Concat(r.Retired(c.Volume), r.setAsideFrom(c)), c.Generation.Number)
+	if retired == nil || !r.isNews(retired) || !r.mayHaveMoved(c) {
+		return nil
 	}
-	return nil
+	return &Dispute{Retired: retired, Unproven: true}
 }
 
 // disputeWithoutStamps is Dispute for a restored state of version 0.3, whose moves left no stamps. The only trace of

@@ -160,6 +160,11 @@ func (v *Volume) waive(n *api.Node) {
 	v.put(Copy{VolumeCopy: api.VolumeCopy{Node: n.ID, Hostname: n.Hostname, Slot: 1, Used: 1, Abandoned: true}})
 }
 
+// isWaiver reports whether waive has made a record. followNode deletes it when the volume has new data.
+func (c *Copy) isWaiver() bool {
+	return c.Abandoned && c.Used == 1 && !c.Reported && c.Content == Content{}
+}
+
 // usersOf returns the name of a task that uses the volume, by node.
 func usersOf(snap *api.Snapshot, volume string) map[api.NodeID]string {
 	users := map[api.NodeID]string{}

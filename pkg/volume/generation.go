@@ -137,7 +137,7 @@ func (r *Records) stampsOf(v *Volume) map[api.NodeID]api.VolumeStamp {
 		if c.Generation.Number == 0 && !c.Abandoned || r.Dispute(v.Name, c.Slot) != nil {
 			return nil
 		}
-		if m := r.mirrors[v.Name]; m != nil && !isLeftBehind(&c, m) {
+		if m := r.mirrors[v.Name]; m != nil && (InDoubt(r.snap, m) || !isLeftBehind(&c, m)) {
 			continue
 		}
 		if c.Abandoned && slices.ContainsFunc(v.Copies, func(o Copy) bool { return o.Node == c.Node && !o.Abandoned }) {

@@ -36,22 +36,16 @@ func (r *Records) Retired(name string) (all []RetiredCopy) {
 	return r.retired[name]
 }
 
-// retiredSince returns the newest retired copy if it was written after a plain copy's generation and its last task began.
-func (r *Records) retiredSince(c *Copy) *RetiredCopy {
-	all := slices.Concat(r.Retired(c.Volume), r.setAsideFrom(c))
+// retiredSince returns the newest of some retired copies, or nil if that was written before a generation began.
+func retiredSince(all []RetiredCopy, generation uint64) *RetiredCopy {
 	if len(all) == 0 {
 		return nil
 	}
-	since := max(c.Generation.Number, c.Joined)
-	for _, t := range r.snap.Tasks {
-		if t.NodeID == c.Node && hasStarted(t) && Mounts(r.snap, t, c.Volume) {
-			since = max(since, numberAt(t.CreatedAt))
-		}
+	newest := slices.MaxFunc(all, compareRetired)
+	if numberAt(newest.At.Add(time.Second)) <= generation { // its name has whole seconds
+		return nil
 	}
-	if newest := slices.MaxFunc(all, compareRetired); numberAt(newest.At) > since {
-		return &newest
-	}
-	return nil
+	return &newest
 }
 
 // setAsideFrom returns the plain data that mirrors have set aside on the node of a copy whose mirror is not made. If the

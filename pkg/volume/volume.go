@@ -5,6 +5,7 @@
 //	volume.go      reads and writes the records; migrate.go makes them from the state of older versions
 //	copies.go      follows tasks and nodes; generation.go follows the stamps beside the data
 //	rejoin.go      copies on removed machines that join again; dispute.go has data that a restored state does not know
+//	rewind.go      the age of a restored or recovered state
 //	home.go        where a task has its data; standing.go says whether the task may start there
 //	vanished.go    copies whose data has gone, and caches; retired.go finds the files of former mirrors
 //	relocate.go    restores and moves; forget.go and departure.go give copies up

@@ -27,7 +27,7 @@ func (d *daemon) listFeatures() feature.List {
 	page.RunManager = nil // it would listen on a real port
 	return feature.List{
 		deployers.New(),
-		volumesfeature.New(volumesfeature.Config{Engine: engineClient{d}, View: d.agent.View, Changed: d.agent.Changed, Log: d.log}),
+		volumesfeature.New(volumesfeature.Config{Engine: engineClient{d}, View: d.agent.View, Changed: d.agent.Changed, MirrorIsMounted: d.keeper.IsMounted, Log: d.log}),
 		mirrors.New(d.keeper),
 		backups.New(d.backupsConfig()),
 		door,

@@ -171,6 +171,10 @@ func (c *catalog) settleDispute(one *volumeCopy) (why, do string) {
 	last := c.lastBackup(one)
 	if retired := dispute.Retired; retired != nil && (last == nil || retired.At.After(last.At)) {
 		w := useRetired(one.volume, retired, c.fromFlag(one))
+		if dispute.Unproven {
+			why = "it may have been mirrored after the time of the cluster's restored state, so its copy on " + one.hostname + " may be out of date"
+			w.does = "look at these files, and take them if they are newer"
+		}
 		commands := append(c.unpin(one, c.together(one), w.to), afterActivating(w.to, w.command))
 		return why + ". " + w.found, w.does + ": `" + strings.Join(commands, " && ") + "`" + otherwise
 	}

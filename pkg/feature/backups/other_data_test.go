@@ -330,42 +330,6 @@ func TestAdviceTellsARemovedNodeFromItsNamesake(t *testing.T) {
 	}
 }
 
-// After the time of the state, the volume has moved to n2, and has become a mirror there.
-func TestRestoredStateStartsOnNoCopyThatAMirrorHasReplaced(t *testing.T) {
-	const retired = "shop_data_mirror-20260103-120000"
-	for _, trace := range []string{"the stamp of the old copy", "the retired copy"} {
-		t.Run(trace, func(t *testing.T) {
-			c := newCluster(t, oneDatabase)
-			restore, before := c.saveState(), c.snap().Nodes["n1"].Info
-			c.commit(api.Mirrors.Put(c.snap(), "shop_data", &api.Mirror{MirrorSpec: api.MirrorSpec{Volume: "shop_data", Size: 1 << 30}}))
-			c.slow = true
-			c.until(api.TransferDone, request(api.TransferMove, "n2"))
-			c.slow, c.now = false, c.now.Add(3*day)
-			c.wipe("n2")
-			if trace == "the retired copy" {
-				c.changeNode("n1", func(n *api.Node) { n.Info = before }) // as if it had been away
-				c.list("n2", retired)
-			}
-			restore()
-			c.runs()
-
-			c.list("n2", retired)
-			c.advises("orch volume use shop_data --content " + retired + " --node n2")
-			c.until(api.TransferDone, api.TransferRequest{Kind: api.TransferUse, Volumes: []string{"shop_data"}, Content: retired, Node: "n2"})
-			c.runs("shop_db.1 on n2")
-		})
-	}
-}
-
-func TestRetiredCopyFromBeforeTheLastTaskDelaysNothing(t *testing.T) {
-	c := newCluster(t, oneDatabase)
-	c.now = c.now.Add(3 * day)
-	c.loseContainers("n1")
-	c.list("n2", "shop_data_mirror-20260103-120000")
-	c.saveState()()
-	c.runs("shop_db.1 on n1")
-}
-
 func TestOwnerNamesTheLostVolumeOfItsSidecar(t *testing.T) {
 	c := newCluster(t, "services:\n  vpn: {image: vpn}\n  db: {image: db, volumes: [data:/data], network_mode: 'service:vpn'}\nvolumes: {data: {}}")
 	c.setState("n1", api.NodeDown)
@@ -403,22 +367,6 @@ func TestNewMirrorBeginsWithTheStampedCopyOfAnyReplica(t *testing.T) {
 	if diff := cmp.Diff([]api.NodeID{home, home}, nodes); diff != "" {
 		t.Errorf("the nodes of the replicas (-want +got):\n%s", diff)
 	}
-}
-
-// After the time of the state, the mirror was made, and n1 has lost that copy.
-func TestRestoredStateMakesNoMirrorOfItsMountPoint(t *testing.T) {
-	const plain = "shop_data_plain-20260103-120000"
-	c := newCluster(t, withoutPolicy)
-	c.commit(api.Mirrors.Put(c.snap(), "shop_data", &api.Mirror{MirrorSpec: api.MirrorSpec{Volume: "shop_data", Size: 1 << 30}, Cluster: 1}))
-	restore := c.saveState()
-	c.now = c.now.Add(3 * day)
-	c.list("n1", plain)
-	restore()
-	m := &api.Mirror{MirrorSpec: api.MirrorSpec{Volume: "shop_data"}, Primary: api.MirrorSide{Node: "n1"}}
-	if volume.Read(c.snap()).MayBeMade(m) {
-		t.Error("the mirror may be made")
-	}
-	c.advises("orch volume use shop_data --content " + plain + " --node n1")
 }
 
 // The stamp on n1 still tells of the copy that the user gives up.

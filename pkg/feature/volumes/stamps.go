@@ -70,6 +70,9 @@ func (cfg Config) stamp(ctx context.Context, req *stamps) (*api.Empty, error) {
 	defer cfg.Changed()
 	var errs []error
 	for name, stamp := range *req {
+		if cfg.MirrorIsMounted != nil && cfg.MirrorIsMounted(name) { // the stamp would be a write to that mirror
+			continue
+		}
 		errs = append(errs, cfg.Engine.StampVolume(ctx, name, stamp))
 	}
 	return &api.Empty{}, errors.Join(errs...)

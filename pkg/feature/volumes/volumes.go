@@ -21,7 +21,9 @@ type Config struct {
 	View func() *api.Snapshot
 	// Changed makes the node report its volumes again.
 	Changed func()
-	Log     *slog.Logger
+	// MirrorIsMounted reports whether a mirror may be mounted on a volume's directory. It is optional.
+	MirrorIsMounted func(name string) bool
+	Log             *slog.Logger
 }
 
 // Engine has the volumes of a node.
