@@ -107,7 +107,9 @@ func (s *step) fixBackup(volume string) {
 // usersOf returns the services that mount a volume.
 func (w *world) usersOf(volume string) []*api.Service {
 	return slices.DeleteFunc(api.Sorted(w.state.Services), func(svc *api.Service) bool {
-		return !slices.ContainsFunc(svc.Spec.Task.Mounts, func(m api.Mount) bool { return m.Source == volume })
+		return !slices.ContainsFunc(svc.Spec.Task.Mounts, func(m api.Mount) bool {
+			return m.NamedVolume() && (m.Source == volume || slices.Contains(volumerecords.NamesOf(w.state, svc, m.Source), volume))
+		})
 	})
 }
 
