@@ -359,6 +359,9 @@ func TestEveryWaitTimesOut(t *testing.T) {
 		if name == "node promote" {
 			f.setNode("0.4", false)
 		}
+		if name == "node demote" { // it has the new role, and still votes
+			f.answers.Store(api.CallNodes.Path, api.NodeList{Nodes: []api.NodeEntry{{Node: api.Node{Hostname: "n1", Role: api.RoleWorker}, Voter: true}}})
+		}
 		if err := errors.Join(os.RemoveAll("bin/root@new"), os.RemoveAll("bin/root@n1")); err != nil {
 			t.Fatal(err)
 		}
