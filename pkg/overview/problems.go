@@ -79,6 +79,9 @@ func Problems(c *Cluster) []Problem {
 	failed := lastFailures(c.Events)
 	for i := range c.Services {
 		s := &c.Services[i]
+		if s.Spec.Task.Attended != nil { // `orch run` tells its user. If that user is gone, the leader removes the service
+			continue
+		}
 		p := Problem{Kind: api.KindService, Name: s.Spec.Name, State: Replicas(s.Status), Serves: s.Status.Running > 0}
 		p.Cause, p.Code, p.Why = CauseQuorum, api.ProblemNoLeader, c.doubts[s.ID].String()
 		if p.Why == "" {

@@ -50,6 +50,10 @@ func TestProblems(t *testing.T) {
 		"updating":       {missing(func(s *api.ServiceStatus) { s.Reason, s.Update = "waits", &api.UpdateStatus{State: api.UpdateRunning} }), nil},
 		"no node": {missing(func(s *api.ServiceStatus) { s.Reason, s.Unplaceable = "no node\nhas memory", true }),
 			[]Problem{web("no-suitable-node", "1/2", "no node has memory")}},
+		"orch run": {func(c *Cluster) {
+			missing(func(s *api.ServiceStatus) { s.Reason, s.Unplaceable = "no node", true })(c)
+			c.Services[0].Spec.Task.Attended = &api.Attended{}
+		}, nil},
 		"waiting": {missing(func(s *api.ServiceStatus) { s.Reason = "waits for db" }), []Problem{web("tasks-waiting", "1/2", "waits for db")}},
 		"paused": {func(c *Cluster) { c.Services[0].Status.Update = &api.UpdateStatus{State: api.UpdatePaused} },
 			[]Problem{web("update-paused", "2/2", "its update is paused")}},

@@ -30,22 +30,13 @@ func (s *step) awaitNews() {
 	var lasting []overview.Problem
 	first := true
 	s.awaitInboxes(tellTime, func(c *overview.Cluster) func(*inbox) string {
-		now := slices.DeleteFunc(overview.Problems(c), s.concernsRun)
+		now := overview.Problems(c)
 		if first {
 			lasting, first = now, false
 		}
 		lasting = slices.DeleteFunc(lasting, func(p overview.Problem) bool { return !slices.ContainsFunc(now, sameProblem(p)) })
 		return func(b *inbox) string { return cmp.Or(b.missesProblem(lasting), b.missesDeploy(c), b.missesCall()) }
 	})
-}
-
-var runUntold = limit("run-untold", toldOnce, "guides/notifications.md",
-	"A task of `orch run` causes no message: the command tells its user.")
-
-// concernsRun reports whether a problem is that of the service behind an `orch run`.
-func (w *world) concernsRun(p overview.Problem) bool {
-	svc := w.state.ServiceByName(p.Name)
-	return p.Kind == api.KindService && svc != nil && svc.Spec.Task.Attended != nil && w.excuse(runUntold, p.Name)
 }
 
 // awaitMended checks that each target hears of the end of all problems.
