@@ -17,6 +17,19 @@ var clusterDrills = []drill{
 		d.follow("start n2 or n3", func(overview.Problem) { d.node(2).powerOn() })
 		d.node(3).powerOn()
 	}},
+	{name: "a target hears of a lost quorum, and does not answer", managers: 3, run: func(d drilling) {
+		d.must("notify add team https://hooks.invalid/team")
+		d.people.inboxes.mute = true
+		d.node(2).powerOff()
+		d.node(3).powerOff()
+		if !d.within(5*time.Minute, func() bool { return d.people.inboxes.byName["team"].quorumLost != nil }) {
+			d.violate(toldOnce, "the target has not heard that the quorum is lost")
+		}
+		d.node(2).powerOn()
+		d.node(3).powerOn()
+		d.sleep(d.ctx, 30*time.Second)
+		d.people.inboxes.mute = false // the evening expects the end of the loss
+	}},
 	{code: api.ProblemNoLeader, name: "recover", managers: 3, run: func(d drilling) {
 		lost := []*machine{d.node(2), d.node(3)}
 		for _, m := range lost {

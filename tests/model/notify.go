@@ -71,9 +71,10 @@ func (d *daemon) sendMessage(ctx context.Context, t *send.Target, m *news.Messag
 	defer d.enter()()
 	name := path.Base(t.URL)
 	box, sender := d.inboxOf(name), d.asSender()
+	sent := false
 	timeOut := func() (string, *send.Error) {
 		d.sleep(ctx, send.Timeout)
-		return "", &send.Error{Reason: "the server does not answer in time"}
+		return "", &send.Error{Reason: "the server does not answer in time", Unanswered: sent}
 	}
 	travel := func() bool {
 		return d.sleep(ctx, d.delay(d.machine, d.laptop, "notify "+name)) && !d.dead() && d.reaches(d.machine, d.laptop)
@@ -81,6 +82,7 @@ func (d *daemon) sendMessage(ctx context.Context, t *send.Target, m *news.Messag
 	if !travel() {
 		return timeOut()
 	}
+	sent = true
 	absent, outcome := d.people.inboxes.absent[name] > 0, d.dice.draw("target "+name)%8
 	if absent && outcome > 0 {
 		return "", &send.Error{Reason: "the server answers 503 Service Unavailable"}
@@ -88,7 +90,7 @@ func (d *daemon) sendMessage(ctx context.Context, t *send.Target, m *news.Messag
 	if box != nil {
 		box.receive(m, sender)
 	}
-	if absent || !travel() { // only the answer is lost
+	if absent || d.people.inboxes.mute || !travel() { // only the answer is lost
 		return timeOut()
 	}
 	if box != nil && m.ID != "" {

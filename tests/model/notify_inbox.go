@@ -16,6 +16,7 @@ import (
 type inboxes struct {
 	byName map[string]*inbox
 	absent map[string]int // the faults that keep a target from answering
+	mute   bool           // the targets get messages, but do not answer. Only a drill sets that
 }
 
 // inbox is what one target has heard since it was added. It checks each message when it arrives.

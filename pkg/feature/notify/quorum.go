@@ -78,13 +78,18 @@ func (w *quorumWatch) run(ctx context.Context, s server) error {
 func (w *quorumWatch) watchFor(ctx context.Context, s server, name string) {
 	var leaderless news.Timer
 	var tried attempts
-	var m *news.Message // kept for retries
+	var m *news.Message   // kept for retries
+	mayHaveHeard := false // of the loss: an attempt got no answer
 	for last := s.Now(); wait.Sleep(ctx, tick); {
 		snap, now := s.Replica.LastKnown(), s.Now()
 		t, _ := targetRecords.Get(snap, name)
 		if t == nil || t.Type == api.NotifyHeartbeat {
 			w.remember(s, name, false)
 			return
+		}
+		if mayHaveHeard && s.HasLeader() { // the target must then hear of the end too
+			w.remember(s, name, true)
+			mayHaveHeard = false
 		}
 		view := quorumView{self: s.Node, target: name, told: w.hasTold(name), patience: quorumPatience(t.After, s.Replica.Raft.ElectionTimeout())}
 		leaderless, last = leaderless.Next(!s.HasLeader(), now.Sub(last), view.patience), now
@@ -111,21 +116,26 @@ func (w *quorumWatch) watchFor(ctx context.Context, s server, name string) {
 		if m == nil || m.Event != next.Event {
 			m = s.stamp(next)
 		}
-		if tried.mayRetry(s.Timestamp()) && w.tell(ctx, s, name, t, m, &tried) {
-			m, tried = nil, attempts{}
+		if !tried.mayRetry(s.Timestamp()) {
+			continue
+		}
+		if failure := w.tell(ctx, s, name, t, m, &tried); failure == nil {
+			m, tried, mayHaveHeard = nil, attempts{}, false
+		} else if failure.Unanswered && m.Event == news.QuorumLost {
+			mayHaveHeard = true
 		}
 	}
 }
 
-// tell makes one attempt, and reports whether it has succeeded.
-func (w *quorumWatch) tell(ctx context.Context, s server, name string, t *send.Target, m *news.Message, tried *attempts) bool {
+// tell makes one attempt, and returns its failure or nil.
+func (w *quorumWatch) tell(ctx context.Context, s server, name string, t *send.Target, m *news.Message, tried *attempts) *send.Error {
 	_, failure := s.send(ctx, t, m)
 	if failure == nil {
 		w.remember(s, name, m.Event == news.QuorumLost)
 	} else if tried.fail(s.Timestamp(), failure); ctx.Err() == nil {
 		s.Log.Warn("cannot deliver a notification about the quorum; will retry", "target", name, "err", failure.Reason)
 	}
-	return failure == nil
+	return failure
 }
 
 func (w *quorumWatch) loss(s server, snap *api.Snapshot, others map[api.NodeID]*api.QuorumWatch) news.Message {

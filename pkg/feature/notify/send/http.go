@@ -7,9 +7,11 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/feature/notify/news"
@@ -24,6 +26,8 @@ func (t *Target) call(ctx context.Context, u *url.URL, config *tls.Config, m *ne
 	if err != nil {
 		return "", &Error{Reason: "cannot encode the message", Refused: true}
 	}
+	var sent atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteRequest: func(wrote httptrace.WroteRequestInfo) { sent.Store(wrote.Err == nil) }})
 	req, err := http.NewRequestWithContext(ctx, r.method, u.String(), bytes.NewReader(r.body))
 	if err != nil {
 		return "", &Error{Reason: "the URL is not valid"}
@@ -36,7 +40,7 @@ func (t *Target) call(ctx context.Context, u *url.URL, config *tls.Config, m *ne
 	}
 	res, err := client.Do(req)
 	if err != nil {
-		return "", &Error{Reason: cmp.Or(networkError(err), "the server does not answer with "+strings.ToUpper(u.Scheme))}
+		return "", &Error{Reason: cmp.Or(networkError(err), "the server does not answer with "+strings.ToUpper(u.Scheme)), Unanswered: sent.Load()}
 	}
 	defer res.Body.Close()
 	status := strings.TrimSpace(fmt.Sprintf("%d %s", res.StatusCode, http.StatusText(res.StatusCode)))

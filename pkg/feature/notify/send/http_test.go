@@ -248,7 +248,14 @@ func TestSilentServer(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	_, err := mock(t, api.NotifyHeartbeat, func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }).Send(ctx, nil)
-	if diff := cmp.Diff(&Error{Reason: "the server does not answer in time"}, err); diff != "" {
+	if err == nil || err.Reason != "the server does not answer in time" {
+		t.Error(err)
+	}
+}
+
+func TestLostAnswer(t *testing.T) {
+	_, err := mock(t, api.NotifyHeartbeat, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }).Send(t.Context(), nil)
+	if diff := cmp.Diff(&Error{Reason: "the server closed the connection", Unanswered: true}, err); diff != "" {
 		t.Error(diff)
 	}
 }

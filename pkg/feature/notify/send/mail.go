@@ -146,7 +146,7 @@ func mailError(ctx context.Context, step string, err error) *Error {
 	if answer, ok := errors.AsType[*smtp.SMTPError](err); ok {
 		return &Error{Reason: fmt.Sprintf("the mail server answers %d to %s", answer.Code, step), Refused: step == stepContent && !answer.Temporary()}
 	}
-	return &Error{Reason: cmp.Or(networkError(cmp.Or(ctx.Err(), err)), "the mail server does not accept "+step)}
+	return &Error{Reason: cmp.Or(networkError(cmp.Or(ctx.Err(), err)), "the mail server does not accept "+step), Unanswered: step == stepContent}
 }
 
 // compose returns the mail as plain text. The subject is the only header with a user's text, and has one line.

@@ -37,6 +37,7 @@ type Error struct {
 	RetryAfter time.Duration // the pause that the server asks for
 	Refused    bool          // the server objects to this message, and may take the next one
 	Partial    bool          // some recipients of a mail have it, so it is not sent again
+	Unanswered bool          // the message was sent, so the server may have it
 }
 
 func (e *Error) Error() string { return e.Reason }
