@@ -30,7 +30,7 @@ func (c *Config) mirrorHost() *mirror.Host {
 
 func (m *member) newMirrorKeeper() *mirrors.Keeper {
 	return mirrors.NewKeeper(mirrors.Config{
-		Node: m.self.Node, Host: m.mirrorHost(), Engine: m.engine, Log: m.log.With("part", "mirrors"),
+		Node: m.self.Node, Host: m.mirrorHost(), Engine: m.engine, Info: m.info, Log: m.log.With("part", "mirrors"),
 		View: m.view, ViewChanged: func() <-chan struct{} { return m.agent.ViewChanged() },
 		Propose: func(ctx context.Context, p *volume.Proposal) (*volume.Verdict, error) {
 			return rpc.Do(ctx, m.managers.Reporting(), mirrors.CallPropose, p)

@@ -19,6 +19,9 @@ type Proposal struct {
 	Why     string         `json:",omitempty"` // with Fail; with GoAlone, if the second copy has failed; with End, if the copy is lost
 	Copy    api.MirrorCopy `json:",omitzero"`  // with ShowCopy and Rejoin
 	Status  MirrorStatus   `json:",omitzero"`  // with Report
+	// Plain is the generation in the stamp of the plain volume from which the first copy was made; zero if that had no
+	// stamp. It counts only with the first Mount. An older node sends none.
+	Plain *api.Generation `json:",omitempty"`
 }
 
 // ProposalKind is a step of a mirror's primary. Other nodes may only ShowCopy, Rejoin, Unlink and End.
@@ -126,6 +129,8 @@ func refusal(snap *api.Snapshot, m *api.Mirror, p *Proposal) string {
 		return ""
 	case p.Node != m.Primary.Node:
 		return "the primary is " + m.Primary.Hostname
+	case p.Kind == Mount && !m.Made && p.Plain != nil && Read(snap).awaitsMoreThan(m, *p.Plain):
+		return "the plain volume has lost its data"
 	}
 	return refusalOfPrimary(snap, m, p.Kind)
 }

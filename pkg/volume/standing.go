@@ -247,6 +247,13 @@ func (r *Records) expectedOn(v *Volume, node api.NodeID) (want api.ExpectedVolum
 // wasSeen reports whether a copy is known to have existed. A task may have been lost before it made its volume.
 func (c *Copy) wasSeen() bool { return c.Reported || c.Stamped }
 
+// awaitsMoreThan reports whether a new mirror's plain volume must have a later generation than this. The node's last
+// report, on which MayBeMade rests, may be older than a loss.
+func (r *Records) awaitsMoreThan(m *api.Mirror, found api.Generation) bool {
+	want, _ := r.expectedOn(r.Get(m.Volume), m.Primary.Node)
+	return found.Number < want.Generation
+}
+
 // MayBeMade reports whether a new mirror may take its first content from the plain volume on its primary. The mirror
 // would hide for good that this data is lost or in doubt.
 func (r *Records) MayBeMade(m *api.Mirror) bool {

@@ -24,7 +24,7 @@ const compareEvery = 2 * time.Minute
 func (d *daemon) newMirrorKeeper() *mirrors.Keeper {
 	k := disk{d}
 	keeper := mirrors.NewKeeper(mirrors.Config{
-		Node: d.identity.Node, Host: &mirror.Host{}, Engine: k, Dial: d.dialMirror, CompareEvery: compareEvery, Log: d.log,
+		Node: d.identity.Node, Host: &mirror.Host{}, Engine: k, Info: d.info, Dial: d.dialMirror, CompareEvery: compareEvery, Log: d.log,
 		View: func() *api.Snapshot { return d.agent.View() }, ViewChanged: func() <-chan struct{} { return d.agent.ViewChanged() },
 		Propose: func(ctx context.Context, p *volumerecords.Proposal) (*volumerecords.Verdict, error) {
 			return rpc.Do(ctx, d.directory.Reporting(), mirrors.CallPropose, p)

@@ -339,6 +339,20 @@ func TestNoMirrorIsMadeOfVanishedData(t *testing.T) {
 	mayBeMade("while the engine restarts", false)
 }
 
+// The node has made the first copy of a new, empty volume. Its report of the loss comes after its proposal.
+func TestFirstCopyWithoutTheStampIsRefused(t *testing.T) {
+	c := newCluster(t, withoutPolicy)
+	spec := api.MirrorSpec{Volume: "shop_data", Size: 1 << 30}
+	c.commit(api.Mirrors.Put(c.snap(), "shop_data", &api.Mirror{MirrorSpec: spec, ID: "m", Primary: api.MirrorSide{Node: "n1", Hostname: "n1"}}))
+	mount := func(plain *api.Generation) error {
+		_, err := volume.PlanProposal(c.snap(), &volume.Proposal{Kind: volume.Mount, Volume: "shop_data", Node: "n1", ID: "m", Mounted: spec, Plain: plain}, c.now)
+		return err
+	}
+	wantRefusal(t, mount(&api.Generation{}), "has lost its data")
+	c.must(mount(new(c.snap().Nodes["n1"].Info.Stamps["shop_data"].Generation)))
+	c.must(mount(nil)) // an older node
+}
+
 func TestTransferWaitsForItsTargetsReport(t *testing.T) {
 	c := newCluster(t, withoutPolicy)
 	move := c.until(api.TransferInstalling, request(api.TransferMove, "n2"))

@@ -29,6 +29,8 @@ type Config struct {
 	ViewChanged func() <-chan struct{}
 	Propose     func(context.Context, *volume.Proposal) (*volume.Verdict, error)
 	Dial        func(context.Context, *api.Node) (rpc.MirrorConn, error)
+	// Info describes the node, with a new list of its volumes. It is optional.
+	Info func(context.Context) api.NodeInfo
 	// CompareEvery is the interval of the comparison of copies; 0: a week.
 	CompareEvery time.Duration
 	Log          *slog.Logger

@@ -27,6 +27,7 @@ func (c *localCopy) makeFirstCopy(ctx context.Context, m *api.Mirror, old api.Mi
 	if old.Whole && old.Primary && c.Size() == m.Size { // only the proposal has failed
 		return old, nil
 	}
+	c.primary.plain = nil
 	note := api.MirrorCopy{ID: m.ID, Cluster: m.Cluster}
 	if err := c.fillFromPlain(ctx, m, note); err != nil {
 		_ = c.Remove() // it only takes room
@@ -34,6 +35,27 @@ func (c *localCopy) makeFirstCopy(ctx context.Context, m *api.Mirror, old api.Mi
 	}
 	note.Whole = true
 	return note, nil
+}
+
+// lookAtPlain notes the stamp of the plain volume, once for each first copy. The engine makes a missing volume anew, so
+// only the stamp shows that the copy has the data.
+func (c *localCopy) lookAtPlain(ctx context.Context) error {
+	if c.primary.plain != nil || c.Info == nil {
+		return nil
+	}
+	info := c.Info(ctx)
+	if info.EngineVersion == "" {
+		return fmt.Errorf("read the stamp of volume %s: %w", c.Name, api.ErrRuntimeUnavailable)
+	}
+	if info.Stamps != nil {
+		c.primary.plain = new(info.Stamps[c.Name].Generation)
+	}
+	return nil
+}
+
+// plainHasReturned reports whether the plain volume has got its data back since the first copy was made without it.
+func (c *localCopy) plainHasReturned(ctx context.Context) bool {
+	return c.primary.plain != nil && c.Info(ctx).Stamps[c.Name].Number > c.primary.plain.Number
 }
 
 // fillFromPlain formats the image, and copies the plain volume's files into it.

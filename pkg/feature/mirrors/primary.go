@@ -25,6 +25,8 @@ type primaryState struct {
 	joins    int    // since the last one that has lasted
 	lastJoin time.Time
 
+	plain *api.Generation // see volume.Proposal.Plain; nil: not looked at since the first copy was made
+
 	failures  int // to make or mount the copy, in a row
 	notBefore time.Time
 
@@ -149,9 +151,15 @@ func (c *localCopy) makeAndMount(ctx context.Context, m *api.Mirror, old api.Mir
 	if !unused {
 		return nil
 	}
+	if c.plainHasReturned(ctx) {
+		old = api.MirrorCopy{}
+	}
 	note, err := c.makeFirstCopy(ctx, m, old)
 	if err != nil {
 		return c.fail(ctx, m, err)
+	}
+	if err := c.lookAtPlain(ctx); err != nil {
+		return err
 	}
 	return c.mount(ctx, m, note)
 }
@@ -183,7 +191,7 @@ func (c *localCopy) mount(ctx context.Context, m *api.Mirror, note api.MirrorCop
 	if err := c.checkCopy(ctx, m, note); err != nil {
 		return c.fail(ctx, m, err)
 	}
-	claimed, err := c.claim(ctx, m, volume.Proposal{Kind: volume.Mount, Mounted: m.MirrorSpec})
+	claimed, err := c.claim(ctx, m, volume.Proposal{Kind: volume.Mount, Mounted: m.MirrorSpec, Plain: c.primary.plain})
 	if err != nil {
 		return err
 	}
