@@ -38,7 +38,7 @@ const restTime = 40 * time.Second
 // rests waits until the cluster is at rest, and reports whether all nodes and programs work then. The manual makes its
 // exact promises for such a cluster.
 func (w *world) rests() bool {
-	if !w.within(restTime, func() bool { return w.unsettledTasks() == "" && !w.movesData() }) {
+	if !w.within(restTime, func() bool { return w.unsettledTasks() == "" && !w.movesData() && !w.hasLaggard() }) {
 		return false
 	}
 	for _, n := range w.state.Nodes {
@@ -52,6 +52,12 @@ func (w *world) rests() bool {
 		}
 	}
 	return !slices.ContainsFunc(api.Sorted(w.state.Tasks), func(t *api.Task) bool { return !w.hasTriggers(t) && !t.Status.State.Terminal() && isFlawed(&t.Spec) })
+}
+
+// hasLaggard reports whether the leader has stopped waiting for a node, as for one whose daemon has just started.
+func (w *world) hasLaggard() bool {
+	m := w.leader()
+	return m != nil && len(m.daemon.manager.Tracker.Unawaited(w.state, m.clock.Now())) > 0
 }
 
 // movesData reports whether a restore or a move may stop tasks.
