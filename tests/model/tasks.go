@@ -2,6 +2,7 @@ package model
 
 import (
 	"net/netip"
+	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 )
@@ -118,6 +119,8 @@ var (
 		"A new task may get the address of a task that still runs on a lost node.")
 	unfencedTask = limit("singleton-unfenced", singletonOnce, "reference/scheduling.md",
 		"A task from before the service became a singleton has no such protection, and can run on while its node is lost.")
+	hastyRestore = limit("singleton-restored-at-once", singletonOnce, "reference/scheduling.md",
+		"A restored state does not know the later tasks, so wait these 14 s between the loss of the managers and `orch cluster restore` or `recover`.")
 )
 
 // checkAddress checks that no other container has the address.
@@ -146,6 +149,7 @@ func (w *world) checkSingleton(c *container) {
 		switch {
 		case !other.task.Spec.Singleton && !isPredecessor: // the service is no singleton any more, or was removed
 		case !other.task.Spec.Singleton && !w.isKnown(other) && w.excuse(unfencedTask, other):
+		case w.state.Tasks[other.task.ID] == nil && w.wasRewound(time.Now().Add(-w.state.Cluster.FenceWait())) && w.excuse(hastyRestore, other):
 		default:
 			w.violate(singletonOnce, "%v starts while %v runs", c, other)
 		}
