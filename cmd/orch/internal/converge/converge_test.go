@@ -85,6 +85,14 @@ func TestStateHasGoneBack(t *testing.T) {
 	}
 }
 
+func TestServiceIsRemovedBesideTheFrontDoor(t *testing.T) {
+	w := &stackWatch{Goal: Goal{Services: []string{"web"}}, show: func(*api.StackStatus) {}, now: time.Now}
+	status := &api.StackStatus{Services: []api.ServiceStatus{{Name: api.DoorServiceName, Converged: true}}}
+	if err := w.assess(status); !errors.Is(err, errGone) {
+		t.Errorf("the wait ends with %v", err)
+	}
+}
+
 // The watch waits until every node has acknowledged the change. A new leader does not know of any
 // acknowledgement yet. A leader of version 0.1 sends none.
 func TestAwaitsEveryNode(t *testing.T) {

@@ -102,7 +102,7 @@ func (w *stackWatch) assess(status *api.StackStatus) error {
 	if w.Repaired {
 		status = w.repaired(status)
 	}
-	if len(status.Services) == 0 {
+	if !w.hasSubject(status) {
 		return errGone
 	}
 	w.last = status
@@ -141,6 +141,13 @@ func (w *stackWatch) assess(status *api.StackStatus) error {
 		return fmt.Errorf("does not run:\n%s\n(it starts as soon as a node is suitable)", troubles(status))
 	}
 	return nil
+}
+
+// hasSubject reports whether a status still has something of the goal. The front door may outlive the named services.
+func (w *stackWatch) hasSubject(status *api.StackStatus) bool {
+	return slices.ContainsFunc(status.Services, func(s api.ServiceStatus) bool {
+		return len(w.Services) == 0 || !isAdded(s.Name) || slices.Contains(w.Services, s.Name)
+	})
 }
 
 // nodeWarnings names each node once that the leader has stopped waiting for.
