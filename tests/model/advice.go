@@ -80,7 +80,7 @@ func (s *step) followAdvice() {
 		}
 		s.sayProblem(p)
 		s.remedy(p)
-		if !s.goes(p, mendTime) {
+		if !s.goes(p, mendTime) && (!s.awaitSlowLoaders() || !s.goes(p, mendTime)) {
 			s.violate(adviceMends, "%s %s keeps the problem %s (%s) after this advice: %s", p.Kind, p.Name, p.Code, p.Why, adviceOf(p))
 		}
 	}

@@ -214,9 +214,16 @@ func (w *world) checkRows(o opened, placed placement) {
 func (w *world) mayLose(r replica, l *ledger) bool {
 	givesUp := func(a answer) bool {
 		abandons := slices.Contains(a.args, "--abandon-volumes") && (w.state.Nodes[l.node] == nil || a.is("leave"))
-		return a.is("volume forget", r.volume) || a.is("volume rm", r.volume) && w.whereIs(l.home) == "" || abandons
+		return a.is("volume forget", r.volume) || a.is("volume rm", r.volume) && w.isDeleted(r.volume, l.home) || abandons
 	}
 	return w.wasSaid(l.since.at, givesUp)
+}
+
+// isDeleted reports whether a volume's directory is gone. A mirror that no task has used has its rows also in the plain data
+// that it has set aside, which `volume rm` leaves.
+func (w *world) isDeleted(volume string, home *directory) bool {
+	place := w.whereIs(home)
+	return place == "" || strings.HasPrefix(place, volume+"_plain-")
 }
 
 // whereIs names the volume that has a directory; "" if it was deleted.

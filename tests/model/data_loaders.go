@@ -19,19 +19,22 @@ const (
 var slowLoader = limit("slow-loader", settles, "guides/backup.md",
 	"The temporary database gets 30 minutes to become ready, and at least 5 minutes to shut down.")
 
-// awaitSlowLoaders allows for a second one: after a restart of its node's daemon, a dump is loaded again.
-func (s *step) awaitSlowLoaders() {
+// awaitSlowLoaders reports whether it had to wait. It allows for a second loader: after a restart of its node's daemon, a
+// dump is loaded again.
+func (s *step) awaitSlowLoaders() (waited bool) {
 	for range 2 {
 		slow := slices.DeleteFunc(s.allContainers(), func(c *container) bool { return loaderPatience(c) == 0 })
 		if len(slow) == 0 {
-			return
+			break
 		}
+		waited = true
 		for _, c := range slow {
 			s.excuse(slowLoader, c)
 			s.within(loaderPatience(c)+time.Minute, func() bool { return !c.isRunning() })
 		}
 		s.sleep(s.ctx, 10*time.Second)
 	}
+	return waited
 }
 
 // loaderPatience returns how long a running loader may keep a restore waiting. It returns 0 for any other container.

@@ -290,7 +290,10 @@ func (w *world) unsettledMirror(m *api.Mirror) string {
 
 // waitingTask returns a pending task of a mirror's only user, if nothing but mirrors decides about its node.
 func (w *world) waitingTask(users []*api.Service, m *api.Mirror) *api.Task {
-	isPlain := func(mount api.Mount) bool { return api.Mirrors.Encoded(w.state)[mount.Source] == nil }
+	isPlain := func(mount api.Mount) bool { // a mirror that is not made goes where a node has its plain volume
+		other, _ := api.Mirrors.Get(w.state, mount.Source)
+		return other == nil || !other.Made && len(volumerecords.Read(w.state).Listed(mount.Source)) > 0
+	}
 	for _, t := range api.Sorted(w.state.Tasks) {
 		if len(users) == 1 && users[0].Stack == "bank" && t.ServiceID == users[0].ID && t.Status.State == api.TaskPending &&
 			volumerecords.Mounts(w.state, t, m.Volume) && !slices.ContainsFunc(t.Spec.Mounts, isPlain) {
