@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
@@ -111,6 +112,13 @@ func (w *Flags) Await(cmd *cobra.Command, c *cli.Daemon, g Goal) error {
 // isAdded reports whether orch runs a service on behalf of a stack's own services. A stack's status lists it only if
 // the stack needs it, so commands wait for it too. Its ports serve other services, and are not printed.
 func isAdded(service string) bool { return service == api.DoorServiceName }
+
+// hasSubject reports whether a status still has something of the goal. The front door may outlive the named services.
+func (g Goal) hasSubject(status *api.StackStatus) bool {
+	return slices.ContainsFunc(status.Services, func(s api.ServiceStatus) bool {
+		return len(g.Services) == 0 || !isAdded(s.Name) || slices.Contains(g.Services, s.Name)
+	})
+}
 
 // outcome describes services that have reached their goal.
 func outcome(services []api.ServiceStatus) string {

@@ -143,13 +143,6 @@ func (w *stackWatch) assess(status *api.StackStatus) error {
 	return nil
 }
 
-// hasSubject reports whether a status still has something of the goal. The front door may outlive the named services.
-func (w *stackWatch) hasSubject(status *api.StackStatus) bool {
-	return slices.ContainsFunc(status.Services, func(s api.ServiceStatus) bool {
-		return len(w.Services) == 0 || !isAdded(s.Name) || slices.Contains(w.Services, s.Name)
-	})
-}
-
 // nodeWarnings names each node once that the leader has stopped waiting for.
 func (w *stackWatch) nodeWarnings(status *api.StackStatus) (warnings []string) {
 	for _, node := range status.Unawaited {
