@@ -9,7 +9,7 @@ import (
 // rewind says how old the state was from which the cluster was last restored or recovered. The files of a mirror that
 // were written later are news to that state. Earlier ones are leftovers.
 type rewind struct {
-	// StateOf is the latest time of which that state knew.
+	// StateOf is the latest timestamp in that state.
 	StateOf time.Time `json:"stateOf"`
 }
 

@@ -64,7 +64,7 @@ var longWaits = []longWait{
 
 var anyOutput = regexp.MustCompile(`\S`)
 
-// awaitEnd is the operator, who looks at a long command. The operator interrupts it if the command waits on purpose.
+// awaitEnd interrupts a long command that waits on purpose. Any other long command is a violation.
 func (w *world) awaitEnd(c *command, printed func() string) {
 	runs := func() bool { return slices.Contains(w.commands, c) }
 	w.after(commandPatience, func() {
