@@ -56,26 +56,29 @@ func (c *cluster) call(to netip.AddrPort, server *net.UDPConn, datagrams int) (r
 // The task's node counts its replies. The next task does not inherit the numbers.
 func testReplies(t *testing.T, c *cluster) {
 	const port = 86
-	web := c.web[1]
+	// A task of the earlier tests could answer a late segment of their connections, which would be counted too.
+	name, addr := "replier", "10.128.0.21"
+	if c.dsr {
+		name, addr = "replier-dsr", "10.128.0.22"
+	}
+	web, usual := c.addTask(c.nodes[1], name, addr), c.web
+	c.web = append(slices.Clone(usual), web)
+	defer func() {
+		c.web = usual
+		c.apply()
+	}()
 	backend := api.Backend{Addr: web.addr, Port: port, Weight: 1}
 	without := c.plan(web.node)
 	without.Endpoints = slices.DeleteFunc(without.Endpoints, func(e api.PlanEndpoint) bool { return e.Addr == web.addr })
 	server := web.listenUDP(port)
-	count := func() []dataplane.ReplyStats {
+	want := []dataplane.ReplyStats{{Service: "web", Addr: web.addr, Counter: dataplane.Counter{Packets: 2, Bytes: 1028 + 548}}}
+	for range 2 {
 		web.node.apply(without)
 		web.node.sweep()
 		c.apply(backend)
 		c.call(c.nodes[0].published(), server, 1)(1000)
 		c.call(c.nodes[0].published6(), server, 1)(500)
-		return web.node.stats().Replies
-	}
-	want := []dataplane.ReplyStats{{Service: "web", Addr: web.addr, Counter: dataplane.Counter{Packets: 2, Bytes: 1028 + 548}}}
-	for range 2 {
-		got := count()
-		// The task may also answer a late segment of an earlier test's connection. That passes; a wrong count does not.
-		for try := 0; try < 5 && !slices.Equal(got, want); try++ {
-			got = count()
-		}
+		got := web.node.stats().Replies
 		if diff := cmp.Diff(want, got, cmp.Comparer(func(a, b netip.Addr) bool { return a == b })); diff != "" {
 			t.Errorf("(-want +got):\n%s", diff)
 		}
