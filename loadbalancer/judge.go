@@ -112,11 +112,18 @@ type Verdicts map[string]Verdict
 // Settled reports whether a round without evidence and with the same replicas would change nothing. A balancer may skip it.
 func (vs Verdicts) Settled() bool {
 	for _, v := range vs {
-		if v.State != Trusted || v.Admit < 1 || v.Doubted || v.Sampled || v.Reprieved || v.record.isOpen() {
+		if !v.hasFullShare() || v.isSuspected() {
 			return false
 		}
 	}
 	return vs != nil
+}
+
+func (v Verdict) hasFullShare() bool { return v.State == Trusted && v.Admit >= 1 }
+
+// isSuspected reports whether there is evidence against the replica that has neither lapsed nor ejected it.
+func (v Verdict) isSuspected() bool {
+	return v.Doubted || v.Sampled || v.Reprieved || v.record.isOpen()
 }
 
 // Round is how often a balancer should call Judge.

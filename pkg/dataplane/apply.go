@@ -162,7 +162,10 @@ func (d *Dataplane) remove(have, want *state) error {
 		return err
 	}
 	for _, id := range tables {
-		if err := errors.Join(clearStats[bpf.OrchStats](d.maps, "frontend_stats", id), clearStats[bpf.OrchHandshakes](d.maps, "handshakes", id)); err != nil {
+		if err := clearStats[bpf.OrchStats](d.maps, "frontend_stats", id); err != nil {
+			return err
+		}
+		if err := clearStats[bpf.OrchHandshakes](d.maps, "handshakes", id); err != nil {
 			return err
 		}
 		if err := d.clearServedPort(id); err != nil {

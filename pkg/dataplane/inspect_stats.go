@@ -98,7 +98,14 @@ func (d *Dataplane) Stats() (Stats, error) {
 		if v.services == nil {
 			return s, nil
 		}
-		return s, errors.Join(v.addFrontendStats(&s), v.addBackendStats(&s, d.openFlows()), v.addReplyStats(&s))
+		if err := v.addFrontendStats(&s); err != nil {
+			return s, err
+		}
+		if err := v.addBackendStats(&s, d.openFlows()); err != nil {
+			return s, err
+		}
+		err = v.addReplyStats(&s)
+		return s, err
 	})
 }
 

@@ -1,7 +1,6 @@
 package dataplane
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -67,7 +66,10 @@ func (d *Dataplane) writeRestraints() error {
 	if err := d.writeTables(d.maps["detours"], detours, want.detours); err != nil {
 		return err
 	}
-	if err := errors.Join(put(d.maps["restraints"], entries, want.entries), del(d.maps["restraints"], entries, want.entries)); err != nil {
+	if err := put(d.maps["restraints"], entries, want.entries); err != nil {
+		return err
+	}
+	if err := del(d.maps["restraints"], entries, want.entries); err != nil {
 		return err
 	}
 	if err := deleteTables(d.maps["detours"], gone(detours, want.detours)); err != nil {

@@ -120,7 +120,8 @@ func parseFlags(args []string) (options, error) {
 		fmt.Fprintln(fs.Output(), "bench: -part is machine or thread")
 		return opt, errors.New("usage")
 	}
-	if fs.NArg() > 0 || opt.rounds < 1 || opt.shortRounds < 1 || opt.seconds < 1 || opt.connections < 1 || opt.open < 1 || opt.streamBytes < 1 {
+	smallest := min(opt.rounds, opt.shortRounds, opt.seconds, opt.connections, opt.open, int(opt.streamBytes))
+	if fs.NArg() > 0 || smallest < 1 {
 		fmt.Fprintln(fs.Output(), "bench: takes only flags, and every number must be positive")
 		fs.Usage()
 		return opt, errors.New("usage")
