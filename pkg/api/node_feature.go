@@ -40,6 +40,8 @@ const (
 	FeatureAbsence NodeFeature = "absence"
 	// FeatureOutliers is Balance.KeepOutliers and SlowStart, and the report on what a node's balancer avoids.
 	FeatureOutliers NodeFeature = "outliers"
+	// FeatureMirrorMarks: a mirror's join copies only what has changed, and a mirror grows while it is mounted.
+	FeatureMirrorMarks NodeFeature = "mirror-marks"
 )
 
 // featureNames has the features of this version, with their names in messages.
@@ -65,6 +67,7 @@ var featureNames = map[NodeFeature]string{
 	FeatureMirrors:       "mirrored volumes",
 	FeatureAbsence:       "tasks that outlast an absence",
 	FeatureOutliers:      "ejections and slow starts",
+	FeatureMirrorMarks:   "quick resyncs of mirrors",
 }
 
 // WithFeatures returns the info with the features of this version. It also sets the fields that
