@@ -111,27 +111,6 @@ func (v *Volume) Written() time.Time {
 	return info.ModTime()
 }
 
-// Reserve gives the image a size, and allocates all its blocks. So a full disk does not stop the volume.
-// If the disk has no room, the image keeps its size.
-func (v *Volume) Reserve(size int64) error {
-	return v.edit(imageName, func(f *os.File) error {
-		var before unix.Stat_t
-		if err := unix.Fstat(int(f.Fd()), &before); err != nil {
-			return err
-		}
-		var from int64
-		if before.Blocks*512 >= before.Size { // XFS wants free space also for a range that is allocated
-			from = before.Size
-		}
-		if from < size {
-			if err := unix.Fallocate(int(f.Fd()), 0, from, size-from); err != nil {
-				return errors.Join(fmt.Errorf("reserve %d MiB for %s: %w", size>>20, f.Name(), err), f.Truncate(before.Size))
-			}
-		}
-		return f.Truncate(size)
-	})
-}
-
 // Format replaces the image by an empty file system.
 func (v *Volume) Format(ctx context.Context, size int64) error {
 	if err := os.RemoveAll(v.image()); err != nil {
