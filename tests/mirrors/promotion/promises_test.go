@@ -9,17 +9,37 @@ const (
 	twoWriters   violation = "a mounted copy takes another machine's writes"
 	copiesDiffer violation = "two current copies differ"
 	spoiledCopy  violation = "a current copy is gone, although no disk was lost"
+	refusedCopy  violation = "a sound copy fails its check"
+	falseToken   violation = "two copies share a token, and differ outside their marks"
+	needlessFill violation = "the copies of the last renewal share no token"
 	stuck        violation = "no steps lead back to two current copies"
 )
 
 // check returns the promise that the state breaks. The search itself finds states that are stuck.
-func (w *world) check() violation {
+func (m model) check(w *world) violation {
+	if v := w.checkCopies(); v != noViolation {
+		return v
+	}
+	if d := w.disks[w.record.primary]; d.whole && !d.restored && m.failsCheck(w) {
+		return refusedCopy
+	}
+	for i, one := range machines {
+		for _, other := range machines[:i] {
+			if v := checkTokens(&w.disks[one], &w.disks[other]); v != noViolation && v != m.ignores {
+				return v
+			}
+		}
+	}
+	return noViolation
+}
+
+func (w *world) checkCopies() violation {
 	r := w.record
 	for _, m := range machines {
 		d, mounted := w.disks[m], w.processes[m].mode != unmounted
 		trusted := m == r.primary || m == r.second && r.current
 		switch {
-		case trusted && (d.whole || mounted) && !d.durable.has(w.acknowledged):
+		case trusted && (d.whole && !d.restored || mounted) && !d.durable.has(w.acknowledged):
 			return lostWrite
 		case trusted && !d.whole && !w.copyLost:
 			return spoiledCopy
@@ -31,6 +51,25 @@ func (w *world) check() violation {
 		return copiesDiffer
 	}
 	return noViolation
+}
+
+// checkTokens holds for any two disks, whatever a power cut leaves of them. A join between copies with a shared token
+// compares only the marked regions.
+func checkTokens(x, y *disk) violation {
+	shares := x.tokens.sharedWith(y.tokens) != noToken
+	differences := (x.cached ^ y.cached) | (x.cached ^ x.durable) | (y.cached ^ y.durable)
+	switch {
+	case shares && !(x.marks | y.marks).has(differences):
+		return falseToken
+	case !shares && x.paired && y.paired:
+		return needlessFill
+	}
+	return noViolation
+}
+
+// isHealed reports whether the volume has two copies, and no mark is left on them.
+func (w *world) isHealed() bool {
+	return w.hasTwoCopies() && w.disks[w.record.primary].marks == 0 && w.disks[w.record.second].marks == 0
 }
 
 // hasTwoCopies reports whether the volume is mounted, mirrored and at rest.

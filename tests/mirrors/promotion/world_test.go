@@ -27,6 +27,7 @@ type record struct {
 	epoch           epoch
 	primary, second machine // no second: all other copies are stale
 	current         bool    // false while the second copy joins
+	since           epoch   // of the primary's last claim; only searches with snapshots store it
 }
 
 // request is a kind of change of the record.
@@ -52,11 +53,30 @@ type invitation struct {
 	epoch epoch
 }
 
-// disk has a machine's copy. Only cached is lost in a power cut.
+// disk has a machine's copy. A power cut can lose cached and unflushedMarks.
 type disk struct {
 	durable, cached rows
 	whole           bool  // false: the copy is missing, or a join has not filled it
-	epoch           epoch // of the last invitation that was accepted
+	epoch           epoch // of the last invitation that was accepted, or of the last claim
+
+	marks          rows
+	unflushedMarks rows // only a mistake leaves any
+	tokens         tokens
+
+	// No rule reads these. They say what the promises may ask for.
+	paired   bool // one of the two copies of the last renewal
+	restored bool // from a snapshot, and neither mounted nor invited since
+	ahead    bool // has taken data from the snapshot's machine, after the snapshot
+}
+
+func (d *disk) flush() { d.durable, d.unflushedMarks = d.cached, 0 }
+
+// cutPower loses all that is not flushed, except for the kept writes.
+func (d *disk) cutPower(kept rows) {
+	d.durable = d.durable&^kept | d.cached&kept
+	d.cached = d.durable
+	d.marks &^= d.unflushedMarks
+	d.unflushedMarks = 0
 }
 
 // mode is what a machine does with its copy.
@@ -80,9 +100,25 @@ type process struct {
 	asked   proposal // has not reached Raft
 	granted proposal // is committed, and the reply has not arrived
 
-	writing rows // not acknowledged
-	sent    bool // the peer has that write
+	writing         rows // not acknowledged
+	toLocal, toPeer bool // that write has yet to reach the disk
+
+	routine routine
+	done    uint8 // steps of the routine
+	regions rows  // that a join has yet to compare, or that a clearing has picked
+	shared  token // that both copies had when the join began
 }
+
+// inProgress returns the write that has yet to reach a disk.
+func (p *process) inProgress() rows {
+	if p.toLocal || p.toPeer {
+		return p.writing
+	}
+	return 0
+}
+
+// goAlone forgets the peer.
+func (p *process) goAlone() { *p = process{mode: alone, writing: p.writing, toLocal: p.toLocal} }
 
 // world is one state of the model. It is comparable.
 type world struct {
@@ -95,19 +131,26 @@ type world struct {
 	lateProposal   proposal
 	lateInvitation invitation
 
+	snapshot snapshot
+
 	acknowledged rows
 	written      uint8 // number of writes
 	faults       uint8
 	promotions   uint8
-	copyLost     bool // a fault has destroyed a disk or a machine
+	copyLost     bool // a fault has destroyed a disk or a machine, or has restored a snapshot
 }
 
 // healthy returns the first state: A is the primary, and B has a current copy. Both have one acknowledged write.
-func healthy() world {
+func (m model) healthy() world {
 	w := world{record: record{epoch: 1, primary: a, second: b, current: true}, acknowledged: 1, written: 1}
 	w.disks[a] = disk{durable: 1, cached: 1, whole: true}
 	w.disks[b] = disk{durable: 1, cached: 1, whole: true, epoch: 1}
 	w.processes[a] = process{mode: mirrored, peer: b, linked: true, join: 1}
+	w.gone[c] = m.twoMachines
+	if m.marks {
+		w.disks[a].tokens, w.disks[a].paired = tokens{latest: 1}, true
+		w.disks[b].tokens, w.disks[b].paired = tokens{latest: 1}, true
+	}
 	return w
 }
 
