@@ -39,6 +39,13 @@ func (m *member) newMirrorKeeper() *mirrors.Keeper {
 	})
 }
 
+// settleMirrors tells the leader if the daemon ends because the machine shuts down.
+func (m *member) settleMirrors() {
+	if m.mirrors.HasCopies() && machineStops(m.ctx) {
+		m.mirrors.AnnounceShutdown(m.ctx)
+	}
+}
+
 // mirroredEngine starts a task only when its mirrored volumes are mounted.
 type mirroredEngine struct {
 	*docker.Engine

@@ -60,6 +60,7 @@ func Run(ctx context.Context, cfg Config) error {
 		var handing sync.WaitGroup
 		if m, err := n.member(); err == nil {
 			handing.Go(m.settleAddresses)
+			m.settleMirrors() // first: a manager that hands over refuses calls, also its own node's
 		}
 		if g, err := n.manager(); err == nil {
 			handing.Go(g.handOver)

@@ -10,6 +10,10 @@ import (
 // A mirror's data counts as one copy of the volume, which is on the primary. A promotion changes the node of that
 // copy, and not its generation.
 
+// KeepsWholeCopy is the fault of a node that has refused a join, because the new copy would replace a whole one.
+// The node accepts if the leader finds no better one.
+const KeepsWholeCopy = "it has no room for a new copy beside its stale one"
+
 // MirrorStatus is what the primary reports about a mirror. No decision about the data depends on it.
 type MirrorStatus struct {
 	Used, Total int64 `json:",omitempty"` // bytes of the file system

@@ -56,7 +56,9 @@ func mirrorStep(snap *api.Snapshot, t *api.Transfer, v api.TransferVolume, m *ap
 
 // checkMirrorStep fails if a transfer would wait for a mirror in vain.
 func checkMirrorStep(snap *api.Snapshot, t *api.Transfer, v api.TransferVolume, m *api.Mirror) error {
-	if fault := m.Faults[t.To]; fault.At.After(t.Started) && fault.At.After(t.Stopped) {
+	fault := m.Faults[t.To]
+	isRecent := fault.At.After(t.Started) && fault.At.After(t.Stopped)
+	if isRecent && fault.Why != volume.KeepsWholeCopy { // after that refusal, the node accepts
 		return &nodeError{t.ToName, api.Errorf(api.CodeConflict, "mirror %s: %s", v.Name, fault.Why)}
 	}
 	hasNoSource := volume.HasFailed(m, m.Primary.Node) && !volume.HasSpare(snap, m)
@@ -148,6 +150,9 @@ func (c *catalog) withMirror(e api.VolumeEntry) []api.VolumeEntry {
 		second.Mirror = "second copy, in doubt"
 	case !m.Current:
 		second.State, second.Mirror = api.CopyJoining, fmt.Sprintf("second copy, %d%% filled", status.Filled)
+		if status.Filled == 0 {
+			second.Problem = m.Faults[m.Second.Node].Why
+		}
 	}
 	return []api.VolumeEntry{e, second}
 }

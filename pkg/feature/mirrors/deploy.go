@@ -29,11 +29,17 @@ func checkDeploy(p *change.Plan) error {
 			}
 		}
 	}
-	if len(asked) > 0 { // so the deploy waits for a restart that its mirrors need
+	// So a deploy waits for a restart that its mirrors need, and a drain finds at once which copies stay.
+	if len(asked) > 0 || slices.ContainsFunc(p.Edits(), isDrain) {
 		changes, _ := Plan(p.After(), p.Now(), p.NewID)
 		p.Add(changes...)
 	}
 	return nil
+}
+
+func isDrain(edit change.Edit) bool {
+	update, isUpdate := edit.(change.UpdateNode)
+	return isUpdate && update.Availability == api.AvailabilityDrain
 }
 
 // addMirrors adds the mirrors of all deploys to p, and returns the names of their volumes.

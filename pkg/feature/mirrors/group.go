@@ -17,6 +17,9 @@ type group struct {
 }
 
 func (p *planner) groups() (groups []*group) {
+	if len(p.mirrors) == 0 { // finding the sidecars takes time
+		return nil
+	}
 	taken := map[string]bool{}
 	sidecars := p.snap.Sidecars()
 	for _, first := range api.Sorted(p.mirrors) {
@@ -67,8 +70,9 @@ func (g *group) plan(now time.Time) {
 			m.Ending = ""
 		}
 		m.Order = g.order(m, g.switches(m, to))
+		g.updateHolder(m, now)
 	}
-	partner := g.partner(to.node, crowded)
+	partner := g.partner(to.node, crowded, now)
 	for _, m := range g.members {
 		m.Next = g.next(m, to.node, partner)
 	}

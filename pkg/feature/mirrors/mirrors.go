@@ -4,6 +4,7 @@
 //	deploy.go, preflight.go   a deploy asks for a mirror
 //	plan.go, group.go         the leader's planner; placement.go chooses the nodes
 //	failover.go               why a second copy takes over
+//	waits.go, shutdown.go     how long a drained or absent node keeps its copy
 //	keeper.go                 each node follows the records, as primary.go or second.go
 //	peer.go                   the primary's requests to the second copy's node
 //	report.go                 the primary's status, and the comparison of the copies
@@ -53,7 +54,10 @@ func propose(ctx context.Context, m *feature.Manager, p *volume.Proposal) (*volu
 	if err != nil {
 		return nil, err
 	}
-	if verdict.Refusal == "" && p.Kind != volume.Report {
+	switch {
+	case p.Kind == shutsDown:
+		m.Log.Info("node with copies of mirrors shuts down", "node", p.Node)
+	case verdict.Refusal == "" && p.Kind != volume.Report:
 		m.Log.Info("mirror changed", "volume", p.Volume, "node", p.Node, "step", p.Kind, "epoch", verdict.Mirror.Epoch, "why", p.Why)
 	}
 	verdict.Version.Index = index

@@ -75,6 +75,7 @@ func TestPrimaryLeavesANodeWithoutRoom(t *testing.T) {
 	other := api.TaskSpec{Reservations: spec.Reservations}
 	w.stopTask()
 	w.set(down, "a")
+	w.pass(unplannedWait)
 	w.does("data", "b", volume.Mount)
 	w.commit([]api.Change{
 		{Task: &api.Task{ID: "other", ServiceID: "other", NodeID: "b", Spec: other, Desired: api.DesiredRun, Status: api.TaskStatus{State: api.TaskRunning}}},
@@ -107,7 +108,7 @@ func TestReservationThatFitsNowhereCostsNoCopy(t *testing.T) {
 	w.has("data", "a=b next:b")
 	w.tells()
 	w.set(down, "a")
-	w.has("data", "b=a next:c")
+	w.changesAfter(unplannedWait, "b=a next:a", "b=a next:c")
 }
 
 func TestPrimaryDoesNotStayOnANodeThatIsTooSmall(t *testing.T) {

@@ -3,6 +3,7 @@ package mirrors
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/scheduler"
@@ -50,7 +51,31 @@ func (g *group) target(crowded map[api.NodeID]bool) target {
 			return target{node: n.ID, reason: reasonCannotRun}
 		}
 	}
+	if at := g.drainedSpare(present); at != "" {
+		return target{node: at, reason: reasonDown}
+	}
 	return stay
+}
+
+// drainedSpare returns a drained node that takes over from a dead one, or "". It runs no tasks, but can fill a copy on a
+// node that does. That fill is slow, so a primary that may only be rebooting stays.
+func (g *group) drainedSpare(present api.NodeID) (spare api.NodeID) {
+	if n := g.snap.Nodes[present]; n == nil || !n.CountsAsDead() {
+		return ""
+	}
+	hasThird := false
+	for _, n := range api.Sorted(g.snap.Nodes) {
+		switch {
+		case g.isUsable(n.ID):
+			hasThird = true
+		case n.Availability == api.AvailabilityDrain && g.canKeepCopies(n.ID) && g.hasAllCurrent(n.ID) && !g.hasFailed(n.ID):
+			spare = n.ID
+		}
+	}
+	if !hasThird {
+		return ""
+	}
+	return spare
 }
 
 // presentNode returns the node of the first member's primary, or that of a later one if only that node is usable.
@@ -151,9 +176,15 @@ func (g *group) suits(n *api.Node) bool { return n != nil && g.whyUnsuitable(n) 
 
 // whyUnsuitable is the reason of suits, as the predicate of a sentence that begins with the node's name.
 func (g *group) whyUnsuitable(n *api.Node) string {
-	switch {
-	case n.Availability == api.AvailabilityDrain:
+	if n.Availability == api.AvailabilityDrain {
 		return "is drained"
+	}
+	return g.whyUnfit(n)
+}
+
+// whyUnfit is whyUnsuitable for the reasons that outlast a drain.
+func (g *group) whyUnfit(n *api.Node) string {
+	switch {
 	case !n.Info.Has(api.FeatureMirrors):
 		return "runs an older version of orch"
 	case n.Info.MirrorLacks != "":
@@ -219,9 +250,43 @@ func (g *group) isUsable(id api.NodeID) bool {
 	return volume.IsReady(g.snap, id) && g.suits(g.snap.Nodes[id]) && !g.hasFailed(id)
 }
 
-// partner returns the node for the second copies; "" if there is none. A node that is down keeps them while its
-// links hold: only its daemon is away.
-func (g *group) partner(target api.NodeID, crowded map[api.NodeID]bool) (best api.NodeID) {
+// partner returns the node for the second copies; "" if there is none.
+func (g *group) partner(target api.NodeID, crowded map[api.NodeID]bool, now time.Time) api.NodeID {
+	return g.bestPartner(crowded, g.awaitedNode(target, crowded, now), func(n *api.Node) bool { return n.ID != target })
+}
+
+// awaitedNode returns the node that keeps a second copy in spite of a drain, an absence or a failed join, or "".
+// Primaries that must leave their node wait for no drained or absent one: their tasks need a copy that can take over.
+func (g *group) awaitedNode(target api.NodeID, crowded map[api.NodeID]bool, now time.Time) api.NodeID {
+	for _, m := range g.members {
+		h := g.holders[m.Volume]
+		if h == nil || h.Node == target || !g.keepsCopy(m, h.Node, now) {
+			continue
+		}
+		n := g.snap.Nodes[h.Node]
+		isAway := n.State != api.NodeReady || n.Availability == api.AvailabilityDrain
+		if g.whyUnfit(n) == "" && (!isAway || !g.needsSwitch(target, crowded)) {
+			return n.ID
+		}
+	}
+	return ""
+}
+
+// needsSwitch reports whether the primaries are on a ready node that cannot go on with their tasks.
+func (g *group) needsSwitch(present api.NodeID, crowded map[api.NodeID]bool) bool {
+	switch g.whyLeave(present) {
+	case reasonDown:
+		return false
+	case reasonDrained, reasonUnsuitable, reasonTakesNoTasks:
+		return true
+	}
+	isBetter := func(n *api.Node) bool { return g.isUsable(n.ID) && !g.isHindered(n.ID, crowded) }
+	return g.isHindered(present, crowded) && slices.ContainsFunc(api.Sorted(g.snap.Nodes), isBetter)
+}
+
+// bestPartner returns the best candidate for the second copies; "" if none will do. awaited counts as ready, active and
+// without a fault. Another node that is down keeps the copies while its links hold: only its daemon is away.
+func (g *group) bestPartner(crowded map[api.NodeID]bool, awaited api.NodeID, isCandidate func(*api.Node) bool) (best api.NodeID) {
 	load := map[api.NodeID]int64{}
 	for _, m := range g.mirrors {
 		load[m.Primary.Node] += m.Size
@@ -230,15 +295,18 @@ func (g *group) partner(target api.NodeID, crowded map[api.NodeID]bool) (best ap
 	var bestRank []int64
 	for _, n := range api.Sorted(g.snap.Nodes) {
 		seconds, linked := g.secondCopiesOn(n.ID)
-		suits := g.suits(n)
+		suits, fault := g.suits(n), g.worstFault(n.ID)
 		isReachable := n.State == api.NodeReady || linked == int64(len(g.members))
+		if n.ID == awaited {
+			suits, fault, isReachable = true, noFault, true
+		}
 		mayHaveCopies := suits || seconds > 0
-		if n.ID == target || !isReachable || !mayHaveCopies {
+		if !isCandidate(n) || !isReachable || !mayHaveCopies {
 			continue
 		}
 		rank := []int64{ // the lowest wins, and the first difference decides
 			count(!suits),
-			count(g.hasFailed(n.ID)),
+			fault,
 			count(suits && g.isHindered(n.ID, crowded)),
 			-linked,
 			-seconds,
@@ -252,11 +320,34 @@ func (g *group) partner(target api.NodeID, crowded map[api.NodeID]bool) (best ap
 	return best
 }
 
+// The ranks of a node's faults, from the best to the worst.
+const (
+	noFault int64 = iota
+	// onlyKeepsWholeCopy: the node can take the copy, but must give up a whole one first.
+	onlyKeepsWholeCopy
+	otherFault
+)
+
+// worstFault returns the rank of a node's worst fault in the group.
+func (g *group) worstFault(id api.NodeID) (worst int64) {
+	for _, m := range g.members {
+		switch {
+		case !volume.HasFailed(m, id):
+		case m.Faults[id].Why == volume.KeepsWholeCopy:
+			worst = onlyKeepsWholeCopy
+		default:
+			return otherFault
+		}
+	}
+	return worst
+}
+
 // secondCopiesOn counts the second copies that a node has or is to get, and those among them that get each write.
 func (g *group) secondCopiesOn(id api.NodeID) (all, linked int64) {
 	for _, m := range g.members {
-		all += count(m.Second.Node == id || m.Next == id)
-		linked += count(m.Second.Node == id && m.Current && volume.IsMounted(m))
+		h := g.holders[m.Volume]
+		all += count(m.Second.Node == id || m.Next == id || h != nil && h.Node == id)
+		linked += count(m.Second.Node == id && isLinked(m))
 	}
 	return all, linked
 }

@@ -25,6 +25,9 @@ type planner struct {
 	users   map[string][]*api.Service // by volume
 	// failovers are the promotions of this plan, by volume.
 	failovers map[string]*failover
+	// holders are the holders after this plan, by volume. Only Plan fills it and sets waits.
+	holders map[string]*holder
+	waits   Waits
 }
 
 func newPlanner(snap *api.Snapshot) *planner {
@@ -32,7 +35,10 @@ func newPlanner(snap *api.Snapshot) *planner {
 	if len(mirrors) == 0 {              // reading the volumes takes time
 		return &planner{snap: snap}
 	}
-	p := &planner{snap: snap, records: volume.Read(snap), mirrors: mirrors, users: map[string][]*api.Service{}, failovers: map[string]*failover{}}
+	p := &planner{
+		snap: snap, records: volume.Read(snap), mirrors: mirrors,
+		users: map[string][]*api.Service{}, failovers: map[string]*failover{}, holders: map[string]*holder{},
+	}
 	for _, svc := range api.Sorted(snap.Services) {
 		for _, m := range svc.Spec.Task.Mounts {
 			if m.NamedVolume() && mirrors[m.Source] != nil {
@@ -45,10 +51,17 @@ func newPlanner(snap *api.Snapshot) *planner {
 
 // Plan is the leader's planner. It chooses the nodes of the copies, promotes second copies, and gives orders.
 func Plan(snap *api.Snapshot, now time.Time, newID func() string) (changes []api.Change, wake time.Time) {
-	if len(api.Mirrors.Encoded(snap)) == 0 {
-		return planFailovers(snap, nil, nil), wake
-	}
+	return Waits{Planned: plannedWait, Unplanned: unplannedWait, Failing: failingWait}.Plan(snap, now, newID)
+}
+
+// Plan is the leader's planner with these waits.
+func (w Waits) Plan(snap *api.Snapshot, now time.Time, newID func() string) (changes []api.Change, wake time.Time) {
+	changes, wake = forgetShutdowns(snap, now)
 	p := newPlanner(snap)
+	if len(p.mirrors) != len(api.Mirrors.Encoded(snap)) { // a record is unreadable
+		return changes, wake
+	}
+	p.waits = w
 	for _, m := range api.Sorted(p.mirrors) {
 		wake = feature.Sooner(wake, forgetOldFaults(m, now))
 		if p.hasEnded(m) {
@@ -78,10 +91,8 @@ func Plan(snap *api.Snapshot, now time.Time, newID func() string) (changes []api
 		}
 		changes = append(changes, put...)
 	}
-	if p.mirrors != nil { // else a record is unreadable
-		changes = append(changes, planFailovers(snap, p.mirrors, p.failovers)...)
-	}
-	return changes, wake
+	holders, waitEnds := planHolders(snap, p.holders, now)
+	return slices.Concat(changes, planFailovers(snap, p.mirrors, p.failovers), holders), feature.Sooner(wake, waitEnds)
 }
 
 // forgetOldFaults removes the faults of m whose nodes get another try. It returns when the next one does.
@@ -242,6 +253,10 @@ func movesBySwitch(t *api.Transfer, name string) bool {
 // Judge answers a proposal, and returns its changes.
 func Judge(snap *api.Snapshot, p *volume.Proposal, now time.Time) (volume.Verdict, []api.Change, error) {
 	verdict := volume.Verdict{Version: snap.Version()}
+	if p.Kind == shutsDown {
+		changes, err := shutdownRecords.Put(snap, string(p.Node), &shutdown{At: now.UTC()})
+		return verdict, changes, err
+	}
 	changes, err := volume.PlanProposal(snap, p, now)
 	switch {
 	case api.CodeOf(err) == api.CodeConflict:

@@ -12,7 +12,7 @@ func TestFailover(t *testing.T) {
 	generation := volume.Read(w.snap).Get("data").Current(1).Generation
 	w.tells()
 	w.set(down, "a")
-	w.has("data", "b=a next:c")
+	w.changesAfter(unplannedWait, "b=a next:a", "b=a next:c")
 	w.homeIs("data", "b")
 	w.mayNot("data", "a", volume.Proposal{Kind: volume.GoAlone, Epoch: 5})
 	w.mayNot("data", "a", volume.Proposal{Kind: volume.GoAlone})
@@ -46,7 +46,7 @@ func TestSecondCopy(t *testing.T) {
 	w.set(down, "b")
 	w.has("data", "a=b next:b") // only its daemon may be away
 	w.does("data", "a", volume.GoAlone)
-	w.has("data", "a>b next:c")
+	w.changesAfter(unplannedWait, "a>b next:b", "a>b next:c")
 	w.does("data", "a", volume.GoAlone)
 	w.propose("data", "a", volume.Proposal{Kind: volume.GoAlone, Why: "no space left"})
 	w.tells("could not be filled on c: no space left")
@@ -85,10 +85,10 @@ func TestVolumesGoTogether(t *testing.T) {
 	w.has("data", "a=b next:b leave")
 	w.stopTask()
 	w.does("data", "a", volume.Release)
-	w.has("data", "b=a next:c")
+	w.has("data", "b=a next:a")
 	w.does("data", "b", volume.Mount)
 	w.does("log", "a", volume.Release)
-	w.has("log", "b=a next:c")
+	w.has("log", "b=a next:a")
 }
 
 func TestPlainVolumePreventsTheFailover(t *testing.T) {
@@ -127,6 +127,7 @@ func TestUnmirrorAfterAFailover(t *testing.T) {
 	w := newWorld(t, "data")
 	w.stopTask()
 	w.set(down, "a")
+	w.pass(unplannedWait)
 	w.does("data", "b", volume.Mount, volume.EndJoin)
 	w.commit(volume.PlanEnding(w.snap, "data", api.MirrorUnfold))
 	w.lead()

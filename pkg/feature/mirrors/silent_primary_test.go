@@ -23,7 +23,7 @@ func TestPrimaryStaysWhileOnlyItsDaemonIsAway(t *testing.T) {
 			w.mayNot("data", "c", volume.Proposal{Kind: volume.Unlink})
 			w.has("data", "a=b next:b")
 			end(w)
-			w.has("data", "b=a next:c")
+			w.has("data", "b=a next:a")
 		})
 	}
 }

@@ -23,6 +23,9 @@ const (
 	plannerLead = 10*time.Minute - 10*time.Second
 )
 
+// waits lets a node keep its copy through the short faults, and lose it in those that last until the mirror has healed.
+var waits = mirrors.Waits{Planned: 5 * time.Second, Unplanned: 3 * time.Second, Failing: 2 * downAfter}
+
 // leader stands for Raft and the managers.
 type leader struct {
 	w      *world
@@ -88,7 +91,7 @@ func (l *leader) run(ctx context.Context) {
 		}
 		if !l.absent.Load() {
 			l.commit(func(snap *api.Snapshot) []api.Change {
-				changes, _ := mirrors.Plan(snap, time.Now().Add(plannerLead), func() string { return fmt.Sprint("mirror", snap.Index) })
+				changes, _ := waits.Plan(snap, time.Now().Add(plannerLead), func() string { return fmt.Sprint("mirror", snap.Index) })
 				return changes
 			})
 		}
