@@ -43,7 +43,11 @@ func (g *group) problemsOf(m *api.Mirror, now time.Time) (found []api.Problem) {
 		return nil
 	}
 	status := volume.StatusOf(g.snap, m)
-	switch {
+	switch waits, advice := g.whyWaiting(m, now); {
+	case waits != "" && m.Current:
+		add(api.ProblemMirrorSingle, "its tasks cannot fail over: "+waits, advice)
+	case waits != "":
+		add(api.ProblemMirrorSingle, "its only current copy is on "+m.Primary.Hostname+": "+waits, advice)
 	case !m.Current || g.secondIsRemoved(m):
 		why, do := g.whySingle(m, status)
 		add(api.ProblemMirrorSingle, "its only current copy is on "+m.Primary.Hostname+": "+why, do)
@@ -151,6 +155,10 @@ func (g *group) whyLost(m *api.Mirror) (why, do string) {
 	if plain, at := g.plainVolume(); at != "" {
 		return fmt.Sprintf("node %s is down, and its tasks also need the plain volume %s there", m.Primary.Hostname, plain),
 			fmt.Sprintf("bring the node back, or go on with the current copy on %s after `orch volume restore %s` or `orch volume forget %[2]s`", m.Second.Hostname, plain)
+	}
+	if g.snap.Nodes[m.Second.Node].Availability == api.AvailabilityDrain {
+		return fmt.Sprintf("node %s is down, and the current copy is on %s, which is drained", m.Primary.Hostname, m.Second.Hostname),
+			"bring the node back, or run `orch node activate " + m.Second.Hostname + "`"
 	}
 	return fmt.Sprintf("node %s is down, and %s cannot run its tasks, or lacks a current copy of another of their volumes", m.Primary.Hostname, m.Second.Hostname),
 		"bring the node back, or see `orch why " + m.Second.Hostname + "`"
