@@ -33,6 +33,9 @@ command then exits with 1.
 A task whose volume is only on the node cannot move. It stops last, and is down until orch node
 activate. The command says so first, and asks on a terminal.
 
+A mirror's tasks move as soon as its second copy is current. The node then keeps a second copy for
+ten minutes, so that a reboot copies only what has changed. The command says what stays.
+
 With --move-volumes, the node's named volumes move first, one after the other, as with orch volume
 move. If one cannot move, nothing is changed. Old copies and the volumes of global services stay.
 The command waits for the moves also with --detach.`,
@@ -176,7 +179,8 @@ func downUntil(plan *api.Plan) string {
 func awaitEmpty(cmd *cobra.Command, c *cli.Daemon, node string) error {
 	before, since := "", time.Now()
 	mirrors := volumecmd.MirrorWatch{Daemon: c}
-	return cli.Follow(cmd, func() (string, bool, error) {
+	var details []string
+	err := cli.Follow(cmd, func() (string, bool, error) {
 		all, err := tasks(cmd, c, &api.TasksRequest{Node: node})
 		if err != nil {
 			return "", false, err
@@ -192,11 +196,18 @@ func awaitEmpty(cmd *cobra.Command, c *cli.Daemon, node string) error {
 			if line, err := mirrors.Left(cmd, drained); line != "" || err != nil {
 				return line, false, err
 			}
+			var remains string
+			if remains, details, err = mirrors.Remains(cmd, drained.Hostname); err != nil {
+				return "", false, err
+			}
 			warnOrphans(cmd, all)
-			return drainResult(node, all), true, nil
+			return drainResult(node, all, remains), true, nil
 		}
-		if err := onlyKept(node, list); err != nil {
-			return "", false, err
+		if kept := onlyKept(node, list); kept != nil {
+			if line, err := mirrors.Moving(cmd, drained); line != "" || err != nil {
+				return line, false, err
+			}
+			return "", false, kept
 		}
 		left := lists.Map(list, overview.TaskName)
 		if current := strings.Join(left, " "); current != before {
@@ -204,15 +215,23 @@ func awaitEmpty(cmd *cobra.Command, c *cli.Daemon, node string) error {
 		}
 		return drainProgress(node, left, time.Since(since)), false, nil
 	})
+	for _, line := range details {
+		fmt.Fprintln(cmd.OutOrStdout(), line)
+	}
+	return err
 }
 
-// drainResult returns the last line of a drain. A node that is down may still run the tasks that could not move.
-func drainResult(node string, tasks []api.TaskEntry) string {
+// drainResult sums up a drain. remains is the summary of MirrorWatch.Remains. A node that is down may still run the
+// tasks that could not move.
+func drainResult(node string, tasks []api.TaskEntry, remains string) string {
 	absent := slices.DeleteFunc(tasks, func(t api.TaskEntry) bool { return !t.Absent() })
-	if len(absent) == 0 {
-		return node + " is empty"
+	switch {
+	case len(absent) > 0:
+		return node + " is down, and the drain goes on when it is back. It may still run " + strings.Join(lists.Map(absent, overview.TaskName), ", ")
+	case remains != "":
+		return node + " runs no tasks, but " + remains
 	}
-	return node + " is down, and the drain goes on when it is back. It may still run " + strings.Join(lists.Map(absent, overview.TaskName), ", ")
+	return node + " is empty"
 }
 
 // drainedNode returns a node, or an error if the node is no longer drained.
