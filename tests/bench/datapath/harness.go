@@ -25,7 +25,7 @@ type harness struct {
 	program *ebpf.Program
 	counter *ebpf.Map // number of packets
 	next    *ebpf.Map // tail call to the program under test
-	ifindex int
+	node    *node
 	frame   []byte
 }
 
@@ -69,7 +69,7 @@ func frameTo(addr netip.Addr, flags byte) []byte {
 
 // newHarness returns a harness for a program that receives frames at a node's uplink.
 func newHarness(n *node, under *ebpf.Program, f flows, tcpFlags byte) (_ *harness, err error) {
-	h := &harness{ifindex: n.uplink, frame: frameTo(n.addr(), tcpFlags)}
+	h := &harness{node: n, frame: frameTo(n.addr(), tcpFlags)}
 	defer func() {
 		if err != nil {
 			h.close()
@@ -173,10 +173,13 @@ const batch = 64
 func (h *harness) run(packets int) (time.Duration, error) {
 	options := &ebpf.RunOptions{
 		Data: h.frame, Repeat: uint32(packets),
-		Context: xdpContext{DataEnd: uint32(len(h.frame)), IngressIfindex: uint32(h.ifindex)},
+		Context: xdpContext{DataEnd: uint32(len(h.frame)), IngressIfindex: uint32(h.node.uplink)},
 	}
 	if !h.idle {
 		options.BatchSize, options.Flags = batch, unix.BPF_F_TEST_XDP_LIVE_FRAMES
+	}
+	if err := h.node.renewHop(); err != nil {
+		return 0, err
 	}
 	began := time.Now()
 	_, err := h.program.Run(options)

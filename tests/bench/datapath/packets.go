@@ -90,7 +90,7 @@ func tunnelled(n *node, atLeast uint64) error {
 		return err
 	}
 	if got := stats.Verdicts["forwarded-tunnel"].Packets; got < atLeast {
-		return fmt.Errorf("%d packets went into the tunnel, not %d: %v", got, atLeast, stats.Verdicts)
+		return fmt.Errorf("%d packets went into the tunnel, not %d: verdicts %v, drops %v", got, atLeast, stats.Verdicts, stats.Drops)
 	}
 	return nil
 }
