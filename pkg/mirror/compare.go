@@ -15,6 +15,8 @@ import (
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
+// This comparison is for a link with a process of version 0.4. The others compare by themselves: see repair.go.
+
 // Copies are compared in chunks, by a checksum of each block. chunkPause throttles that to 100 MB a second.
 const (
 	chunkSize  = 1 << 20
@@ -32,7 +34,7 @@ func (v *Volume) scan(use func(reader) error) error {
 		return err
 	}
 	defer f.Close()
-	chunk, err := unix.Mmap(-1, 0, chunkSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON) // aligned for direct I/O
+	chunk, err := newBuffer(chunkSize)
 	if err != nil {
 		return err
 	}

@@ -36,14 +36,23 @@ type Config struct {
 	// MountPoint is empty for the second copy. The primary begins alone.
 	MountPoint string
 	SelfFlush  bool
+	Check      Check `json:",omitempty"` // see Volume.Check
 	Patience
 }
+
+// Check says how much a check of a copy reads.
+type Check string
+
+const (
+	CheckMount  Check = "mount"
+	CheckMarked Check = "marked" // also the marked regions, which the next join will need
+)
 
 // State is the state of a process.
 type State string
 
 const (
-	Starting State = "starting"
+	Starting State = "starting" // or growing
 	Alone    State = "alone"    // writes go to the local copy only; also the state of the second copy's process
 	Filling  State = "filling"  // the same, while a join copies the image
 	Mirrored State = "mirrored" // the second copy is filled, and flushes wait for it
@@ -52,31 +61,54 @@ const (
 
 // Status is the response to each request.
 type Status struct {
-	State       State
-	Epoch       uint64
-	Why         string // the link has broken
-	WasFilled   bool   // before it broke
+	State State
+	Epoch uint64
+	JoinStatus
 	Stopping    bool
-	Filled      int   // percent
 	Used, Total int64 // bytes of the file system
 	Refusal     string
+
+	// A process of version 0.4 has none of the following.
+	Marks     bool  `json:",omitempty"` // the process knows Resync and Grow
+	Size      int64 `json:",omitempty"` // of the image, as far as the process knows
+	Hangs     bool  `json:",omitempty"` // its own disk finishes no request
+	Comparing bool  `json:",omitempty"`
+	Findings  Findings
 }
 
-// Purpose tells the two connections of a join apart.
+// JoinStatus is the part of a Status that ends with its epoch.
+type JoinStatus struct {
+	Why       string // the link has broken
+	WasFilled bool   // before it broke
+	Filled    int    // percent
+
+	OwnFailure     bool  `json:",omitempty"` // it has broken because the primary could not read its copy
+	Sent           int64 `json:",omitempty"` // bytes of the image, by a Resync
+	ComparesItself bool  `json:",omitempty"` // the link takes BeginComparison, and needs no Compare
+}
+
+// Purpose tells the two connections of a join apart. One is the Leg.
 type Purpose string
 
 const (
-	Fill Purpose = "fill" // carries the image
-	Leg  Purpose = "leg"  // carries the writes from then on
+	Resync Purpose = "resync" // carries what has changed
+	Fill   Purpose = "fill"   // carries the whole image, if one of the two sides has version 0.4
+	Leg    Purpose = "leg"    // carries the writes
 )
 
-// request has at most one of Alone, Link and Stop. A link's socket comes with it.
+// request has at most one of Alone, Link, Stop, Grow and Compare. A link's socket comes with it.
 type request struct {
-	Epoch uint64
-	Alone bool
-	Link  Purpose
-	Key   []byte
-	Stop  bool
+	Epoch   uint64
+	Alone   bool
+	Link    Purpose
+	Key     []byte
+	Stop    bool
+	Grow    bool `json:",omitempty"`
+	Compare bool `json:",omitempty"`
+}
+
+func (r *request) onlyAsks() bool {
+	return r.Link == "" && !slices.Contains([]bool{r.Alone, r.Stop, r.Grow, r.Compare}, true)
 }
 
 // ErrNoProcess means that the volume has no process, or one that has not answered for a minute.
@@ -101,6 +133,18 @@ func (v *Volume) Link(epoch uint64, purpose Purpose, socket *os.File, key []byte
 // Stop has the primary unmount the volume. The process ends when all data is flushed, or no write finishes any more.
 func (v *Volume) Stop() error {
 	_, err := v.call(request{Stop: true}, nil)
+	return err
+}
+
+// Grow has a primary that is alone follow its image to a larger size. It is Starting until then.
+func (v *Volume) Grow() error {
+	_, err := v.call(request{Grow: true}, nil)
+	return err
+}
+
+// BeginComparison has the primary trim the volume, and then compare and repair the copies. Status has the findings.
+func (v *Volume) BeginComparison() error {
+	_, err := v.call(request{Compare: true}, nil)
 	return err
 }
 
@@ -172,15 +216,43 @@ func (v *Volume) Start(ctx context.Context, cfg Config) error {
 			cancel()
 		}
 	}()
+	var status Status
 	var err error
 	settled := wait.Poll(ctx, quickly, func() bool {
-		_, err = v.Status()
+		status, err = v.Status()
 		return err == nil || v.Fault() != ""
 	})
 	if !settled || err != nil {
 		return fmt.Errorf("start the process of mirror %s: %w %s", v.Name, err, v.Fault())
 	}
+	if !status.Marks { // the program's file is older than the daemon
+		return v.dropMarks()
+	}
 	return nil
+}
+
+// Check fails unless the copy can be mounted. It needs a Clear before. A mount writes, so the check runs in a process
+// that marks its writes. That process takes no requests, and ends with ctx.
+func (v *Volume) Check(ctx context.Context, depth Check) error {
+	if err := v.dropUntrustedMarks(); err != nil {
+		return err
+	}
+	cfg := Config{MountPoint: filepath.Join(v.run, openDir), SelfFlush: true, Check: depth, Patience: v.host.Patience}
+	if err := v.prepareRunDir(cfg); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(cfg.MountPoint, 0o700); err != nil {
+		return err
+	}
+	cmd := exec.CommandContext(ctx, v.host.Command[0], append(slices.Clone(v.host.Command[1:]), v.run)...)
+	cmd.Dir, cmd.Stderr = "/", os.Stderr
+	err := cmd.Run()
+	if why := v.Fault(); why != "" {
+		err = errors.New(why)
+	} else if err != nil {
+		err = fmt.Errorf("check the copy of mirror %s: %w", v.Name, err)
+	}
+	return errors.Join(err, v.Clear(ctx))
 }
 
 // prepareRunDir gives the process its configuration and a link to the image.

@@ -5,13 +5,81 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
+	"os"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
-// fillSpeed throttles a join, in bytes a second.
-const fillSpeed = 40 << 20
+// A second copy on a node of version 0.4 knows no marks. QEMU's job fills it from nothing.
+
+// fill fills the second copy, and leads the writes to it.
+func (j *join) fill() error {
+	defer j.other.Close()
+	m, err := dialMonitor(quorumSocket + ".qmp")
+	if err != nil {
+		return err
+	}
+	defer m.conn.Close()
+	defer m.clearFill(j.life)
+	carrying, err := carryFill(j.ctx, j.other)
+	if err != nil {
+		return err
+	}
+	// Until the copy is filled, the end of the fill's connection ends the join.
+	stopWatching := context.AfterFunc(carrying, func() { j.end(context.Cause(carrying)) })
+	err = j.fillAndHandOver(m)
+	fillHasHeld := stopWatching()
+	if err != nil || !fillHasHeld {
+		j.end(errors.Join(context.Cause(carrying), err)) // before clearFill, which may wait for the writes
+		return nil
+	}
+	j.whileLinked(func() {
+		j.setState(Mirrored)
+		j.status.Filled = 100
+	})
+	return nil
+}
+
+// fillAndHandOver has QEMU's job fill the second copy. It then leads the writes over the leg, and ends the job.
+func (j *join) fillAndHandOver(m *monitor) error {
+	if err := m.beginFill(j.ctx, j.marker.imageSize()); err != nil {
+		return err
+	}
+	err := m.awaitFill(j.ctx, func(job fillJob) bool {
+		if !job.ready() {
+			j.inEpoch(func() { j.status.Filled = job.percent() })
+		}
+		return job.ready()
+	})
+	if err != nil {
+		return err
+	}
+	j.leadWrites() // the job still carries each write, so none is lost in the change
+	return m.finishFill(j.ctx)
+}
+
+// carryFill carries QEMU's next connection to the socket of Fill. The returned context ends with that connection.
+func carryFill(ctx context.Context, l *link) (context.Context, error) {
+	_ = os.Remove(string(Fill))
+	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: string(Fill)})
+	if err != nil {
+		return nil, err
+	}
+	listener.SetUnlinkOnClose(false) // the next join may have the name by then
+	carrying, end := context.WithCancelCause(ctx)
+	context.AfterFunc(carrying, func() { listener.Close() })
+	go func() {
+		qemu, err := listener.Accept()
+		if err != nil {
+			end(err)
+			return
+		}
+		end(l.carry(carrying, qemu))
+	}()
+	return carrying, nil
+}
 
 // fillNode has the options of the job's target, as members of a JSON object.
 const fillNode = `"driver": "nbd", "node-name": "fill", "export": "v", "server": {"type": "unix", "path": "` + string(Fill) + `"}`
@@ -36,7 +104,7 @@ func (m *monitor) beginFill(ctx context.Context, size int64) error {
 		return err
 	}
 	job := fmt.Sprint(`"job-id": "j", "device": "both", "target": "fill", "sync": "full", "copy-mode": "write-blocking", `,
-		`"auto-dismiss": false, "buf-size": 1048576, "speed": `, fillSpeed)
+		`"auto-dismiss": false, "buf-size": 1048576, "speed": `, sendRate)
 	if _, err := m.call("blockdev-mirror", job); err != nil {
 		return err
 	}

@@ -1,8 +1,10 @@
 // Package mirror runs the data path of mirrored volumes, which is QEMU's block layer:
 //
-//	XFS - loop - nbdfuse - qemu-storage-daemon: quorum -+- local image
-//	                                                    +- relay -+- TLS - the second's process - daemon - image
-//	                                                              +- sink, while the second copy is stale
+//	XFS - loop - nbdfuse - export: marks - qemu-storage-daemon: quorum -+- local image
+//	                                                                    +- relay -+- TLS - the second's process - daemon - image
+//	                                                                              +- sink, while the second copy is stale
+//
+// The marks (marks.go) say which regions may differ from the second copy, so a join (pair.go) compares only those.
 //
 // Each copy that is in use has a process of orch, which outlives the daemon (process.go). The daemon steers it
 // through a Volume. This package decides nothing: docs/maintainers/mirror-rules.md says who may call what, and when.
@@ -30,14 +32,15 @@ type Host struct {
 	Patience
 }
 
-// Patience says when a link to the second copy is broken.
+// Patience has the times of a copy's process.
 type Patience struct {
-	Silence time.Duration // the other machine does not answer
-	Stall   time.Duration // it answers, but finishes no request
+	Silence time.Duration // the link is broken if the other machine does not answer for so long
+	Stall   time.Duration // or if it answers, but finishes no request
+	Rest    time.Duration // a region keeps its mark for at least so long after its last write
 }
 
 // DefaultPatience keeps a commit's wait for a lost machine under 8 s, and bears a busy disk.
-var DefaultPatience = Patience{Silence: 5 * time.Second, Stall: 30 * time.Second}
+var DefaultPatience = Patience{Silence: 5 * time.Second, Stall: 30 * time.Second, Rest: 10 * time.Second}
 
 // Volume is a machine's copy of a mirrored volume, with its process. Only one goroutine at a time may change it.
 type Volume struct {

@@ -18,7 +18,7 @@ import (
 	"github.com/orch-dev/orch/pkg/tree"
 )
 
-// A copy is a directory with two files: an image of an XFS file system, and a note.
+// A copy is a directory with an image of an XFS file system, a note, and marks.
 const (
 	imageName = "disk.img"
 	noteName  = "copy.json"
@@ -30,8 +30,20 @@ const (
 
 func (v *Volume) image() string { return filepath.Join(v.dir, imageName) }
 
+// storedNote is the content of a note.
+type storedNote struct {
+	api.MirrorCopy
+	// KeepsMarks is missing if version 0.4 has written the note. That version then also writes to the image, without marks.
+	KeepsMarks bool `json:"keepsMarks,omitempty"`
+}
+
 // Note returns the copy's note. It is zero if there is no copy.
-func (v *Volume) Note() (note api.MirrorCopy, _ error) {
+func (v *Volume) Note() (api.MirrorCopy, error) {
+	note, err := v.readNote()
+	return note.MirrorCopy, err
+}
+
+func (v *Volume) readNote() (note storedNote, _ error) {
 	data, err := os.ReadFile(filepath.Join(v.dir, noteName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return note, nil
@@ -51,18 +63,28 @@ func (v *Volume) Note() (note api.MirrorCopy, _ error) {
 
 // SetNote writes the note to disk.
 func (v *Volume) SetNote(note api.MirrorCopy) error {
-	data, err := json.Marshal(note)
+	data, err := json.Marshal(storedNote{MirrorCopy: note, KeepsMarks: true})
 	if err != nil {
 		return err
 	}
 	if err := os.MkdirAll(v.dir, 0o700); err != nil {
 		return err
 	}
-	return v.edit(noteName, func(f *os.File) error {
-		_, err := fmt.Fprintf(f, "%-*s\n", noteSize-1, data)
+	if err := v.dropUntrustedMarks(); err != nil {
+		return err
+	}
+	err = v.edit(noteName, func(f *os.File) error {
+		_, err := f.Write(asSector(data))
 		return err
 	})
+	if err == nil && note.Whole && v.Size() > 0 {
+		_ = os.Remove(v.previous()) // it only takes room
+	}
+	return err
 }
+
+// asSector pads a line of JSON.
+func asSector(data []byte) []byte { return fmt.Appendf(nil, "%-*s\n", noteSize-1, data) }
 
 // edit changes or creates one of the copy's files, and flushes it with its name.
 func (v *Volume) edit(name string, change func(*os.File) error) error {
@@ -113,6 +135,9 @@ func (v *Volume) Written() time.Time {
 
 // Format replaces the image by an empty file system.
 func (v *Volume) Format(ctx context.Context, size int64) error {
+	if err := v.dropMarks(); err != nil {
+		return err
+	}
 	if err := os.RemoveAll(v.image()); err != nil {
 		return err
 	}
@@ -134,13 +159,17 @@ func (v *Volume) Format(ctx context.Context, size int64) error {
 	return failure
 }
 
-// Open mounts the image alone, while no process has it, and calls use with its top directory.
+// Open mounts the image alone, while no process has it, and calls use with its top directory. The next join
+// compares everything.
 func (v *Volume) Open(ctx context.Context, use func(dir string) error) error {
+	if err := v.dropMarks(); err != nil {
+		return err
+	}
 	dir := filepath.Join(v.run, openDir)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
-	device, err := attachLoop(v.image())
+	device, err := attachLoop(v.image(), v.Size())
 	if err != nil {
 		return err
 	}
@@ -165,8 +194,10 @@ func (v *Volume) Retire(suffix string) (*Volume, error) {
 // Remove deletes the copy, whose process must have ended.
 // The note goes last, so that the rest is found again after a crash.
 func (v *Volume) Remove() error {
-	if err := os.RemoveAll(v.image()); err != nil {
-		return err
+	for _, image := range []string{v.previous(), v.image()} {
+		if err := os.RemoveAll(image); err != nil {
+			return err
+		}
 	}
 	return os.RemoveAll(v.dir)
 }

@@ -93,10 +93,9 @@ func (l *link) carry(ctx context.Context, qemu net.Conn) error {
 	})
 	if _, err := l.Write([]byte{0}); err != nil { // QEMU's server gives up on a client that comes late
 		qemu.Close()
-		return fmt.Errorf("the link has ended: %w", err)
+		return linkError(err)
 	}
-	err := splice(ctx, qemu, l, open.copyRequests, open.copyMessages)
-	return fmt.Errorf("the link has ended: %w", err)
+	return linkError(splice(ctx, qemu, l, open.copyRequests, open.copyMessages))
 }
 
 // serve is the second's end. It passes everything to the daemon at a socket.

@@ -21,9 +21,9 @@ const (
 	quickly = 5 * time.Millisecond
 )
 
-// attachLoop returns a loop device for a file. The kernel removes the device when it is neither open nor mounted.
-// Until then the file is locked.
-func attachLoop(path string) (*os.File, error) {
+// attachLoop returns a loop device for the first size bytes of a file. The kernel removes the device when it is neither
+// open nor mounted. Until then the file is locked.
+func attachLoop(path string, size int64) (*os.File, error) {
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		return nil, err
@@ -40,7 +40,8 @@ func attachLoop(path string) (*os.File, error) {
 	if err := unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
-	config := &unix.LoopConfig{Fd: uint32(file.Fd()), Size: blockSize, Info: unix.LoopInfo64{Flags: unix.LO_FLAGS_AUTOCLEAR | unix.LO_FLAGS_DIRECT_IO}}
+	info := unix.LoopInfo64{Flags: unix.LO_FLAGS_AUTOCLEAR | unix.LO_FLAGS_DIRECT_IO, Sizelimit: uint64(size)}
+	config := &unix.LoopConfig{Fd: uint32(file.Fd()), Size: blockSize, Info: info}
 	for {
 		number, err := unix.IoctlRetInt(int(control.Fd()), unix.LOOP_CTL_GET_FREE)
 		if err != nil {
@@ -68,6 +69,21 @@ func configureLoop(number int, config *unix.LoopConfig) (*os.File, error) {
 		return nil, err
 	}
 	return device, nil
+}
+
+// resizeLoop gives a loop device that is in use more of its file.
+func resizeLoop(path string, size int64) error {
+	device, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer device.Close()
+	info, err := unix.IoctlLoopGetStatus64(int(device.Fd()))
+	if err == nil {
+		info.Sizelimit = uint64(size)
+		err = unix.IoctlLoopSetStatus64(int(device.Fd()), info)
+	}
+	return os.NewSyscallError("resize "+path, err)
 }
 
 // mountXFS mounts a device. An earlier mount of the same file system may be dead, but not yet gone.

@@ -23,7 +23,55 @@ const (
 	extendedRequest = 0x21e41c71
 )
 
-var headerSizes = map[uint32]int{greeting: 18, optionReply: 20, simpleReply: 16, structuredReply: 20, extendedReply: 32, option: 16, compactRequest: 28, extendedRequest: 32}
+// The sizes of a compact request and of a simple reply, without their data.
+const requestSize, replySize = 28, 16
+
+var headerSizes = map[uint32]int{greeting: 18, optionReply: 20, simpleReply: replySize, structuredReply: 20, extendedReply: 32, option: 16, compactRequest: requestSize, extendedRequest: 32}
+
+// command is the type of a request.
+type command uint16
+
+const (
+	commandRead       command = 0
+	commandWrite      command = 1
+	commandDisconnect command = 2
+	commandFlush      command = 3
+	commandTrim       command = 4
+	commandZero       command = 6
+)
+
+// flagNoHole keeps the blocks of commandZero allocated.
+const flagNoHole = 1 << 1
+
+// blockRequest is the header of a compact request.
+type blockRequest struct {
+	flags          uint16
+	command        command
+	cookie         uint64
+	offset, length int64
+}
+
+func parseRequest(h []byte) blockRequest {
+	be := binary.BigEndian
+	return blockRequest{
+		flags: be.Uint16(h[4:]), command: command(be.Uint16(h[6:])), cookie: be.Uint64(h[8:]),
+		offset: int64(be.Uint64(h[16:])), length: int64(be.Uint32(h[24:])),
+	}
+}
+
+func (r blockRequest) appendTo(h []byte) []byte {
+	be := binary.BigEndian
+	h = be.AppendUint16(be.AppendUint16(be.AppendUint32(h, compactRequest), r.flags), uint16(r.command))
+	return be.AppendUint32(be.AppendUint64(be.AppendUint64(h, r.cookie), uint64(r.offset)), uint32(r.length))
+}
+
+// payload returns the number of bytes that follow the header.
+func (r blockRequest) payload() int64 {
+	if r.command == commandWrite {
+		return r.length
+	}
+	return 0
+}
 
 // errReply breaks the link. QEMU would pass the error on to the file system.
 var errReply = errors.New("the other node's disk has failed")
@@ -92,7 +140,7 @@ func (o *openRequests) copyMessages(to io.Writer, from io.Reader) error {
 // QEMU negotiates structured replies, so a simple reply has no data.
 func parseHeader(h []byte) (data int64, opens int, failed bool) {
 	const (
-		write, done    = 1, 1    // a request's type, and a flag of a reply
+		done           = 1       // a flag of a reply
 		errorBit       = 1 << 15 // of a reply's type
 		ack, refusedBy = 1, 1 << 31
 	)
@@ -122,7 +170,7 @@ func parseHeader(h []byte) (data int64, opens int, failed bool) {
 	default:
 		data = int64(be.Uint64(h[24:]))
 	}
-	if be.Uint16(h[6:]) != write {
+	if command(be.Uint16(h[6:])) != commandWrite {
 		data = 0
 	}
 	return data, 1, false

@@ -7,10 +7,9 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"os/exec"
 	"runtime"
+	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -26,18 +25,29 @@ type process struct {
 	lock  *os.File
 	end   context.CancelCauseFunc
 	pids  []int
-	links map[Purpose]*link // of the epoch
+	disk  disk
+	marks *marks
+	users sync.WaitGroup // the programs and goroutines that may change the image or the tokens
 
-	mu     sync.Mutex // for links and status
+	mu     sync.Mutex        // for the rest
+	links  map[Purpose]*link // of the epoch; nil when the process ends
 	status Status
 }
 
 // fault is an error after which the copy should not be used if there is another.
 type fault struct{ error }
 
+// diskFault returns the fault for an error of the local disk. err may be nil.
+func diskFault(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fault{fmt.Errorf("its disk has failed: %w", err)}
+}
+
 // Run is the program of a copy's process. When ctx ends, it unmounts the volume, and ends too.
 func Run(ctx context.Context, dir string) error {
-	runtime.LockOSThread() // the programs are killed when the thread ends that has started them
+	runtime.LockOSThread() // for protect
 	if err := protect(); err != nil {
 		return err
 	}
@@ -48,7 +58,7 @@ func Run(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	p := &process{Config: cfg, links: map[Purpose]*link{}, status: Status{State: Starting, Epoch: cfg.Epoch}}
+	p := &process{Config: cfg, links: map[Purpose]*link{}, status: Status{State: Starting, Epoch: cfg.Epoch, Marks: true}}
 	pid, err := p.takeLocks()
 	if err != nil {
 		return fmt.Errorf("lock %s: %w", dir, err)
@@ -63,15 +73,56 @@ func Run(ctx context.Context, dir string) error {
 		}
 		return false
 	})
-	if cfg.MountPoint == "" {
-		err = p.runSecond(ctx, life)
-	} else {
-		err = (&primary{process: p}).run(ctx, life)
+	if err = diskFault(p.openCopy()); err == nil {
+		defer p.seal()
+		err = p.work(ctx, life)
 	}
 	if errors.As(err, new(fault)) {
 		err = errors.Join(err, os.WriteFile(faultFile, []byte(err.Error()), 0o600))
 	}
 	return err
+}
+
+func (p *process) openCopy() (err error) {
+	if p.disk, err = openDisk(); err != nil {
+		return err
+	}
+	if p.status.Size, err = p.disk.size(); err != nil {
+		return err
+	}
+	p.marks, err = openMarks(p.disk)
+	return err
+}
+
+func (p *process) work(ctx, life context.Context) error {
+	switch {
+	case p.MountPoint == "":
+		return p.runSecond(ctx, life)
+	case p.Check != "":
+		return newPrimary(ctx, life, p).check()
+	}
+	return newPrimary(ctx, life, p).run()
+}
+
+// sealPatience limits the process's end on a disk that hangs.
+const sealPatience = 2 * time.Second
+
+// seal ends the programs, and then seals the marks. Marks without a seal are good too, as after a crash.
+func (p *process) seal() {
+	p.end(nil)
+	p.mu.Lock()
+	p.links = nil
+	p.mu.Unlock()
+	sealed := make(chan struct{})
+	go func() {
+		p.users.Wait()
+		_ = p.marks.seal(p.disk)
+		close(sealed)
+	}()
+	select {
+	case <-sealed:
+	case <-time.After(sealPatience):
+	}
 }
 
 // takeLocks sets p.lock, and returns the file of pidLock. Both must stay open.
@@ -92,27 +143,6 @@ func (p *process) takeLocks() (*os.File, error) {
 		return nil, err
 	}
 	return pid, nil
-}
-
-// start starts a program, and waits until it has written a file. The process ends when the program does.
-// All programs end with life, so that no system call goes on waiting for the volume.
-func (p *process) start(life context.Context, ready, program string, args ...string) error {
-	cmd := exec.CommandContext(life, program, args...)
-	cmd.Stderr = os.Stderr
-	cmd.ExtraFiles = []*os.File{p.lock}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	p.pids = append(p.pids, cmd.Process.Pid)
-	go func() {
-		_ = cmd.Wait()
-		p.end(fmt.Errorf("%s has ended (%v); the daemon's log has its messages", program, cmd.ProcessState))
-	}()
-	if !wait.Poll(life, quickly, func() bool { return unix.Access(ready, unix.F_OK) == nil }) {
-		return context.Cause(life)
-	}
-	return nil
 }
 
 // serve answers the daemon in the background. handle is called with p.mu held.
@@ -139,6 +169,10 @@ func (p *process) answer(conn *net.UnixConn, handle func(*request, net.Conn) err
 	_ = conn.SetDeadline(time.Now().Add(time.Minute))
 	req, socket, err := receive(conn)
 	p.mu.Lock()
+	if p.links == nil { // as if the process had ended already
+		p.mu.Unlock()
+		return
+	}
 	if err == nil {
 		err = handle(req, socket)
 	}
@@ -187,7 +221,7 @@ func socketIn(control []byte) (net.Conn, error) {
 
 // addLink takes a connection of the epoch's join. The caller holds p.mu.
 func (p *process) addLink(req *request, socket net.Conn, isPrimary bool) (*link, error) {
-	isLink := socket != nil && (req.Link == Fill || req.Link == Leg)
+	isLink := socket != nil && slices.Contains([]Purpose{Resync, Fill, Leg}, req.Link)
 	isAwaited := req.Epoch == p.status.Epoch && p.links[req.Link] == nil
 	if !isLink || !isAwaited {
 		return nil, fmt.Errorf("a link of epoch %d has come too late", req.Epoch)
@@ -198,40 +232,4 @@ func (p *process) addLink(req *request, socket net.Conn, isPrimary bool) (*link,
 	}
 	p.links[req.Link] = l
 	return l, nil
-}
-
-// runSecond lets the primary write to the copy, until the link ends.
-func (p *process) runSecond(ctx, life context.Context) error {
-	if err := p.startDaemon(life, "copy", imageNode); err != nil {
-		return err
-	}
-	lockMemory(p.pids)
-	p.status.State = Alone
-	unlinked := time.AfterFunc(time.Minute, func() { p.end(errors.New("the primary has not connected")) })
-	err := p.serve(func(req *request, socket net.Conn) error {
-		if req.Link == "" {
-			return nil
-		}
-		l, err := p.addLink(req, socket, false)
-		if err != nil {
-			return err
-		}
-		go func() {
-			if req.Link == Leg {
-				unlinked.Stop()
-				defer p.end(nil) // the primary knows why
-			}
-			l.serve(life, "copy")
-		}()
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	context.AfterFunc(ctx, func() { p.end(nil) })
-	<-life.Done()
-	if err := context.Cause(life); !errors.Is(err, context.Canceled) {
-		return err
-	}
-	return nil
 }

@@ -8,28 +8,32 @@ import (
 	"sync"
 )
 
-const storageDaemon = "qemu-storage-daemon"
+const (
+	storageDaemon = "qemu-storage-daemon"
+	qemuExport    = "v"
+	quorumSocket  = "both"
+)
 
 // QEMU's block nodes. The last one of a daemon is exported at a socket with the node's name.
 const (
-	// Direct I/O keeps the image out of the page cache. Discards are ignored, so its blocks stay allocated.
+	// Direct I/O keeps the image out of the page cache.
 	imageNode = "driver=file,node-name=copy,cache.direct=on,filename=" + imageName
-	// The sink refuses reads, because the quorum repeats a failed read there. It reports zeroes, so that a join
-	// skips the parts of the image that were never written.
+	// Only the job of fill.go reads from the quorum. The sink refuses reads, because the quorum repeats a failed read
+	// there. It reports zeroes, so that the job skips the parts of the image that were never written.
 	sinkNode = "driver=blkdebug,node-name=sink,inject-error.0.event=none,inject-error.0.iotype=read,image.driver=null-co,image.read-zeroes=on,image.size="
 	// While the relay does not answer, requests wait for ever.
-	legNode    = "driver=nbd,node-name=leg,export=v,reconnect-delay=4000000000,server.type=unix,server.path=" + string(Leg)
-	quorumNode = "driver=quorum,node-name=both,children.0=copy,children.1=leg,vote-threshold=2,read-pattern=fifo"
+	legNode    = "driver=nbd,node-name=leg,export=" + qemuExport + ",reconnect-delay=4000000000,server.type=unix,server.path=" + string(Leg)
+	quorumNode = "driver=quorum,node-name=" + quorumSocket + ",children.0=copy,children.1=leg,vote-threshold=2,read-pattern=fifo"
 )
 
 // startDaemon starts a storage daemon that exports the node top.
-func (p *process) startDaemon(life context.Context, top string, nodes ...string) error {
+func (p *process) startDaemon(life context.Context, top string, nodes ...string) (*program, error) {
 	args := []string{"--pidfile", top + ".pid", "--chardev", "socket,id=m,server=on,wait=off,path=" + top + ".qmp", "--monitor", "chardev=m"}
 	for _, node := range nodes {
 		args = append(args, "--blockdev", node)
 	}
 	return p.start(life, top+".pid", storageDaemon, append(args,
-		"--nbd-server", "addr.type=unix,addr.path="+top, "--export", "type=nbd,id=e,name=v,writable=on,node-name="+top)...)
+		"--nbd-server", "addr.type=unix,addr.path="+top, "--export", "type=nbd,id=e,writable=on,name="+qemuExport+",node-name="+top)...)
 }
 
 // monitor is a connection to QEMU's monitor (QMP).
@@ -42,12 +46,10 @@ type monitor struct {
 type message struct {
 	Return json.RawMessage
 	Error  *struct{ Desc string }
-	Event  string
-	Data   struct{ Error string }
 }
 
-// dialMonitor connects to a daemon. It calls failed if the quorum reports an error, which only the local disk can cause.
-func dialMonitor(path string, failed func(why string)) (*monitor, error) {
+// dialMonitor connects to a daemon, which takes one connection at a time.
+func dialMonitor(path string) (*monitor, error) {
 	conn, err := net.Dial("unix", path)
 	if err != nil {
 		return nil, err
@@ -60,15 +62,16 @@ func dialMonitor(path string, failed func(why string)) (*monitor, error) {
 			switch err := in.Decode(&next); {
 			case err != nil:
 				return
-			case next.Event == "QUORUM_REPORT_BAD":
-				failed(next.Data.Error)
 			case next.Return != nil || next.Error != nil:
 				m.replies <- next
 			}
 		}
 	}()
-	_, err = m.call("qmp_capabilities", "")
-	return m, err
+	if _, err := m.call("qmp_capabilities", ""); err != nil {
+		conn.Close()
+		return nil, err
+	}
+	return m, nil
 }
 
 // call runs a command. arguments are the members of a JSON object. It may wait for as long as writes wait.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
@@ -151,43 +150,23 @@ func avoidCopyOnWrite(f *os.File) error {
 	return os.NewSyscallError("turn off copy-on-write", unix.IoctlSetPointerInt(int(f.Fd()), unix.FS_IOC_SETFLAGS, int(flags)))
 }
 
-// span is the bytes of a file from one offset up to another.
-type span struct{ from, to int64 }
-
-// extentMap is struct fiemap of linux/fiemap.h, with room for some extents.
-type extentMap struct {
-	start, length          uint64
-	_, mapped, capacity, _ uint32
-	extents                [512]struct {
-		logical, _, length uint64
-		_                  [32]byte
-	}
-}
-
-const ioctlFiemap = 0xc020660b
-
 // findHoles returns the ranges of a file's first size bytes that have no blocks. SEEK_HOLE would also find blocks that
 // are allocated, but not yet written.
 func findHoles(f *os.File, size int64) (holes []span, _ error) {
 	var next int64 // the first byte that is not yet examined
-	for next < size {
-		m := &extentMap{start: uint64(next), length: uint64(size - next)}
-		m.capacity = uint32(len(m.extents))
-		_, _, errno := unix.Syscall(unix.SYS_IOCTL, f.Fd(), ioctlFiemap, uintptr(unsafe.Pointer(m)))
-		switch {
-		case errno == unix.EOPNOTSUPP || errno == unix.ENOTTY:
-			return guessHoles(f, size)
-		case errno != 0:
-			return nil, os.NewSyscallError("list the file's extents", errno)
-		case m.mapped == 0:
-			return append(holes, span{next, size}), nil
+	err := eachExtent(f, size, func(inFile, _ span) {
+		if inFile.from > next {
+			holes = append(holes, span{next, inFile.from})
 		}
-		for _, extent := range m.extents[:m.mapped] {
-			if from := int64(extent.logical); from > next {
-				holes = append(holes, span{next, from})
-			}
-			next = int64(extent.logical + extent.length)
-		}
+		next = inFile.to
+	})
+	switch {
+	case errors.Is(err, unix.EOPNOTSUPP), errors.Is(err, unix.ENOTTY):
+		return guessHoles(f, size)
+	case err != nil:
+		return nil, err
+	case next < size:
+		holes = append(holes, span{next, size})
 	}
 	return holes, nil
 }

@@ -24,8 +24,13 @@ type MirrorStatus struct {
 	Unlinked bool `json:",omitempty"`
 	// Obstacle says why the primary cannot carry out its order.
 	Obstacle string `json:",omitempty"`
-	// Equal is when the copies were last known to be equal. Differed is when a comparison last found them different.
-	Equal, Differed time.Time `json:",omitzero"`
+	// Equal is when the last comparison, or else the first join, has ended. Differed is when a comparison last found them different.
+	Equal, Differed time.Time    `json:",omitzero"`
+	Damage          MirrorDamage `json:",omitzero"`
+	// Hangs: the primary's disk finishes no request.
+	Hangs bool `json:",omitempty"`
+	// MustRemount: the primary's process of this Epoch is from version 0.4, and cannot grow while it is mounted.
+	MustRemount bool `json:",omitempty"`
 }
 
 // StatusRecords has the status of mirrors by the names of their volumes.
@@ -38,6 +43,7 @@ func StatusOf(snap *api.Snapshot, m *api.Mirror) (status MirrorStatus) {
 	}
 	if status.Epoch != m.Epoch {
 		status.Filled, status.Unlinked, status.Epoch = 0, false, m.Epoch
+		status.Hangs, status.MustRemount = false, false
 	}
 	return status
 }

@@ -73,9 +73,10 @@ func PlanProposal(snap *api.Snapshot, p *Proposal, now time.Time) ([]api.Change,
 	case EndJoin:
 		m.Current = true
 		delete(m.Faults, m.Second.Node)
-		status := StatusOf(snap, m)
-		status.Equal = now
-		more, _ = StatusRecords.Put(snap, m.Volume, &status) // no rule depends on it
+		if status := StatusOf(snap, m); status.Equal.IsZero() { // a later join compares only what has changed
+			status.Equal = now
+			more, _ = StatusRecords.Put(snap, m.Volume, &status) // no rule depends on it
+		}
 	case Release:
 		m.Mounted = api.MirrorSpec{}
 	case Fail:

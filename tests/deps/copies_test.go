@@ -26,7 +26,7 @@ const (
 var movers = []string{
 	"consensus/reseal.go", "pkg/history/events.go", "pkg/docker/volumes_adopt.go",
 	"pkg/docker/images/copied_tags.go", "pkg/docker/images/export.go", "pkg/docker/images/import.go",
-	"pkg/feature/mirrors/plain.go", "pkg/mirror/image.go",
+	"pkg/feature/mirrors/plain.go", "pkg/mirror/image.go", "pkg/mirror/previous.go",
 }
 
 // The product has one way to wait, and one way to replace a file.

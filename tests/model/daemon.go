@@ -127,7 +127,7 @@ func (d *daemon) saveManagers(addrs []string) {
 }
 
 // newerFeatures are those that the last release lacks.
-var newerFeatures = []api.NodeFeature{api.FeatureVersionCheck, api.FeatureReceipts, api.FeatureVolumeRecords, api.FeatureAbsence}
+var newerFeatures = []api.NodeFeature{api.FeatureVersionCheck, api.FeatureReceipts, api.FeatureVolumeRecords, api.FeatureAbsence, api.FeatureMirrorMarks}
 
 // info describes the node to its agent.
 func (d *daemon) info(ctx context.Context) api.NodeInfo {

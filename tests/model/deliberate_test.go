@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orch-dev/orch/tests/need"
+	"github.com/orch-dev/orch/tests/planted"
 )
 
 // root is the repository.
@@ -38,7 +38,7 @@ func TestDeliberateFaults(t *testing.T) {
 	}
 	for _, patch := range patches {
 		t.Run(strings.TrimSuffix(filepath.Base(patch), ".patch"), func(t *testing.T) {
-			patched := applyPatch(t, patch)
+			patched := planted.Apply(t, root, patch)
 			if sound == "" {
 				return
 			}
@@ -58,33 +58,7 @@ func TestDeliberateFaults(t *testing.T) {
 	}
 }
 
-var (
-	failure     = regexp.MustCompile(seedVariable + `=(\d+) breaks "([^"]+)".*`)
-	patchedFile = regexp.MustCompile(`(?m)^\+\+\+ b/(\S+)`)
-)
-
-// applyPatch patches copies of files, and returns their paths by those of the originals.
-func applyPatch(t *testing.T, patch string) map[string]string {
-	text, err := os.ReadFile(patch)
-	check(t, err)
-	dir, copies := t.TempDir(), map[string]string{}
-	for _, name := range patchedFile.FindAllStringSubmatch(string(text), -1) {
-		original, err := filepath.Abs(filepath.Join(root, name[1]))
-		check(t, err)
-		content, err := os.ReadFile(original)
-		check(t, err)
-		copies[original] = filepath.Join(dir, name[1])
-		check(t, os.MkdirAll(filepath.Dir(copies[original]), 0o700))
-		check(t, os.WriteFile(copies[original], content, 0o600))
-	}
-	apply := exec.Command(need.Program(t, "git"), "apply")
-	apply.Dir, apply.Stdin = dir, strings.NewReader(string(text))
-	apply.Env = append(os.Environ(), "GIT_CEILING_DIRECTORIES="+filepath.Dir(dir))
-	if out, err := apply.CombinedOutput(); err != nil {
-		t.Fatalf("%s does not apply any more: make the same fault in today's code\n%s", patch, out)
-	}
-	return copies
-}
+var failure = regexp.MustCompile(seedVariable + `=(\d+) breaks "([^"]+)".*`)
 
 // buildModel compiles TestModel with some files replaced, and returns the program. It has the flags of tests/tiers, so
 // that both share Go's build cache.

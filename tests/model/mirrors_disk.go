@@ -68,6 +68,8 @@ type mirrorCopy struct {
 	// unacknowledged counts the writes that had to wait. Copies can differ in these, although they have the same rows.
 	unacknowledged int
 	failing        bool // its disk returns errors
+	tokens         mirror.Tokens
+	previous       *mirrorCopy // the image that is kept aside; only its size and content count
 
 	process *mirrorProcess // the last one, until Clear
 }
@@ -104,6 +106,9 @@ func (c copyClient) SetNote(note api.MirrorCopy) error {
 	return c.edit("note", 10*time.Millisecond, func(own *mirrorCopy) error {
 		c.happened("%v notes for %s: %+v", c.machine, c.name, note)
 		own.note = note
+		if note.Whole && own.size > 0 {
+			c.dropPrevious(own)
+		}
 		return nil
 	})
 }
@@ -135,7 +140,7 @@ func (c copyClient) Reserve(size int64) error {
 func (c copyClient) Format(_ context.Context, size int64) error {
 	err := c.edit("format", 200*time.Millisecond, func(own *mirrorCopy) error {
 		c.dropContent(c.name, own)
-		own.size = 0
+		own.size, own.tokens = 0, mirror.Tokens{}
 		if h := c.mirrors.histories[own.note.ID]; h != nil && c.wasRewound(h.began) { // the restored state has it as not yet made
 			delete(c.mirrors.histories, own.note.ID)
 		}
@@ -147,17 +152,52 @@ func (c copyClient) Format(_ context.Context, size int64) error {
 // imageMark begins the path of an image that is opened.
 const imageMark = "/image:"
 
-func (c copyClient) Open(_ context.Context, use func(dir string) error) error {
-	err := c.edit("open", 100*time.Millisecond, func(own *mirrorCopy) error {
+func (c copyClient) Check(context.Context, mirror.Check) error {
+	return c.edit("open", 100*time.Millisecond, func(own *mirrorCopy) error {
 		if own.process.runs() {
 			c.violate(oneWriter, "%v opens the image of %s while its process runs", c.machine, c.name)
 		}
 		return nil
 	})
-	if err != nil {
+}
+
+func (c copyClient) Open(ctx context.Context, use func(dir string) error) error {
+	if err := c.Check(ctx, mirror.CheckMount); err != nil {
 		return err
 	}
 	return use(imageMark + c.name)
+}
+
+func (c copyClient) Tokens() mirror.Tokens {
+	defer c.enter()()
+	return c.get().tokens
+}
+
+func (c copyClient) KeepAside() error {
+	return c.edit("aside", 10*time.Millisecond, func(own *mirrorCopy) error {
+		c.happened("%v keeps its copy of %s aside", c.machine, c.name)
+		c.dropPrevious(own)
+		own.previous = &mirrorCopy{size: own.size, content: own.content}
+		own.size, own.content, own.tokens = 0, nil, mirror.Tokens{}
+		return nil
+	})
+}
+
+func (c copyClient) FallBack() error {
+	return c.edit("fall back", 10*time.Millisecond, func(own *mirrorCopy) error {
+		if isWhole := own.note.Whole && own.size > 0; own.previous != nil && !isWhole {
+			c.dropContent(c.name, own)
+			own.size, own.content, own.note.Whole, own.previous = own.previous.size, own.previous.content, true, nil
+		}
+		return nil
+	})
+}
+
+func (c copyClient) dropPrevious(own *mirrorCopy) {
+	if own.previous != nil {
+		c.dropContent(c.name, own.previous)
+		own.previous = nil
+	}
 }
 
 func (c copyClient) Retire(suffix string) (*mirror.Volume, error) {
@@ -175,6 +215,7 @@ func (c copyClient) Retire(suffix string) (*mirror.Volume, error) {
 
 func (c copyClient) Remove() error {
 	return c.edit("remove", 50*time.Millisecond, func(own *mirrorCopy) error {
+		c.dropPrevious(own)
 		c.dropContent(c.name, own)
 		delete(c.copies, c.name)
 		return nil

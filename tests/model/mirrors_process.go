@@ -106,7 +106,7 @@ func (p *mirrorProcess) join(epoch uint64) {
 	if !p.sleep(p.ctx, time.Millisecond) || !goesOn() {
 		return
 	}
-	if p.peer = p.mirrors.seconds[p.links[mirror.Fill]]; p.peer == nil || p.peer != p.mirrors.seconds[p.links[mirror.Leg]] {
+	if p.peer = p.mirrors.seconds[cmp.Or(p.links[mirror.Resync], p.links[mirror.Fill])]; p.peer == nil || p.peer != p.mirrors.seconds[p.links[mirror.Leg]] {
 		p.breakLink()
 		return
 	}
@@ -121,6 +121,10 @@ func (p *mirrorProcess) join(epoch uint64) {
 	p.happened("%v has filled the copy on %v", p, p.peer.machine)
 	p.replicate()
 	p.status.State, p.waits = mirror.Mirrored, true
+	if p.links[mirror.Resync] != "" {
+		shared := mirror.Tokens{Held: mirror.Token{Count: uint64(p.mirrors.connections), Random: 1}}
+		p.own.tokens, p.peer.own.tokens = shared, shared
+	}
 }
 
 // stop ends the process when no task has the volume and the last writes are done, or else after a minute.
@@ -144,7 +148,10 @@ func (c copyClient) Start(_ context.Context, cfg mirror.Config) error {
 			return fmt.Errorf("mount %s: %w", cfg.MountPoint, os.ErrNotExist)
 		}
 		p := &mirrorProcess{machine: c.machine, name: c.name, own: own, links: map[mirror.Purpose]string{}}
-		own.process, p.status = p, mirror.Status{State: mirror.Alone, Epoch: cfg.Epoch}
+		own.process, p.status = p, mirror.Status{State: mirror.Alone, Epoch: cfg.Epoch, Marks: !c.old, Size: own.size}
+		if !p.status.Marks {
+			own.tokens = mirror.Tokens{}
+		}
 		c.happened("%v starts in epoch %d, at %q", p, cfg.Epoch, cfg.MountPoint)
 		if cfg.MountPoint == "" {
 			c.dropContent(c.name, own)
@@ -190,7 +197,7 @@ func (c copyClient) GoAlone(epoch uint64) error {
 		c.happened("%v goes on alone in epoch %d", p, epoch)
 		clear(p.links)
 		p.peer, p.waits = nil, false
-		p.status = mirror.Status{State: mirror.Alone, Epoch: epoch, Stopping: p.status.Stopping, Total: p.status.Total}
+		p.status.State, p.status.Epoch, p.status.JoinStatus = mirror.Alone, epoch, mirror.JoinStatus{}
 		return nil
 	})
 }
@@ -210,6 +217,19 @@ func (c copyClient) Link(epoch uint64, purpose mirror.Purpose, _ *os.File, key [
 		return nil
 	})
 }
+
+func (c copyClient) Grow() error {
+	return c.request(func(p *mirrorProcess) error {
+		if p.status.State != mirror.Alone {
+			return fmt.Errorf("the mirror is %s", p.status.State)
+		}
+		p.status.Size, p.status.Total = p.own.size, p.own.size
+		return nil
+	})
+}
+
+// BeginComparison is never called, because no link of the model compares by itself.
+func (copyClient) BeginComparison() error { return errors.ErrUnsupported }
 
 func (c copyClient) Stop() error {
 	return c.request(func(p *mirrorProcess) error {

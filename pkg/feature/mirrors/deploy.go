@@ -90,10 +90,11 @@ func addMirror(p *change.Plan, stack string, spec api.MirrorSpec) error {
 	case m.Made && spec.Size < m.Size:
 		return api.Errorf(api.CodeConflict, "volume %s has the size %s, and cannot shrink to %s: keep its size. Or make it plain with `orch volume unmirror %[1]s`, and deploy again",
 			name, overview.Bytes(m.Size), overview.Bytes(spec.Size))
-	case m.Made:
-		p.Warn("volume %s changes its size or flush: its tasks restart, and its second copy is filled anew", name)
 	}
 	m.MirrorSpec = spec
+	if volume.IsMounted(m) && m.Mounted != spec && !growsInUse(snap, m) {
+		p.Warn("volume %s changes its size or flush: its tasks restart", name)
+	}
 	m.Faults = nil
 	put, err := api.Mirrors.Put(snap, name, m)
 	p.Add(put...)

@@ -67,12 +67,18 @@ type Copy interface {
 	Reserve(size int64) error
 	Format(ctx context.Context, size int64) error
 	Open(ctx context.Context, use func(dir string) error) error
+	Check(context.Context, mirror.Check) error
+	Tokens() mirror.Tokens
+	KeepAside() error
+	FallBack() error
 	Retire(suffix string) (*mirror.Volume, error)
 	Remove() error
 	Start(context.Context, mirror.Config) error
 	Status() (mirror.Status, error)
 	GoAlone(epoch uint64) error
 	Link(epoch uint64, purpose mirror.Purpose, socket *os.File, key []byte) error
+	Grow() error
+	BeginComparison() error
 	Stop() error
 	Fault() string
 	Clear(context.Context) error
@@ -106,6 +112,10 @@ type localCopy struct {
 	mu      wait.Mutex     // held across calls of other nodes
 	verdict volume.Verdict // the last one, which may be newer than the view
 	primary primaryState
+
+	// See admit.go.
+	isNewer        bool      // than the primary's copy, so the next step retires this one
+	refusedForRoom time.Time // the first of a series of refusals
 }
 
 func (k *Keeper) newLocalCopy(name string) *localCopy {
@@ -228,11 +238,12 @@ func (c *localCopy) step(ctx context.Context, loops *sync.WaitGroup) (*api.Mirro
 	if err != nil && !drops { // a copy with a damaged note can still be deleted
 		return m, c.fail(ctx, m, err)
 	}
-	if mustRetire(m, inDoubt, note) {
+	c.isNewer = c.isNewer && m != nil && m.Primary.Node != c.Node
+	if mustRetire(m, inDoubt, note) || c.isNewer {
 		if err := c.retire(ctx, note, loops); err != nil {
 			return m, err
 		}
-		note = api.MirrorCopy{}
+		note, c.isNewer = api.MirrorCopy{}, false
 	}
 	switch {
 	case m == nil || m.ID == "":

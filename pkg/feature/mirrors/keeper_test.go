@@ -39,6 +39,11 @@ func (c deskCopy) Open(_ context.Context, use func(string) error) error {
 	return use(filepath.Join(c.d.dir, "image"))
 }
 
+func (c deskCopy) Check(context.Context, mirror.Check) error {
+	c.d.whileOpen()
+	return nil
+}
+
 func newDesk(w *world, node api.NodeID) *desk {
 	d := &desk{world: w, dir: w.TempDir(), whileOpen: func() {}}
 	host := &mirror.Host{StateDir: filepath.Join(d.dir, "mirrors"), RunDir: filepath.Join(d.dir, "run")}

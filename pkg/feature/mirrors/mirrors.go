@@ -7,7 +7,8 @@
 //	waits.go, shutdown.go     how long a drained or absent node keeps its copy
 //	keeper.go                 each node follows the records, as primary.go or second.go
 //	peer.go                   the primary's requests to the second copy's node
-//	report.go                 the primary's status, and the comparison of the copies
+//	admit.go                  what a join does with the copy that its node has
+//	report.go, damage.go      the primary's status, the comparison of the copies, and what that finds
 //	tasks.go                  a task waits for its mirrors
 //	plain.go                  from a plain volume to a mirror, and back
 //	problems.go               what users see

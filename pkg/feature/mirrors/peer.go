@@ -16,18 +16,35 @@ import (
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
-// peerRequest is the first message from the primary's daemon to the second's. It has one of Link, Whole and Compare.
+// peerRequest is the first message from the primary's daemon to the second's. It has one of Link, Whole, Compare
+// and AsksTokens.
 type peerRequest struct {
 	Volume, ID string
 	Epoch      uint64
 	Link       mirror.Purpose `json:",omitempty"` // the connection goes to the copies' processes; Fill begins the join
 	Size       int64          `json:",omitempty"`
-	Whole      bool           `json:",omitempty"` // the join has filled and flushed the copy
-	Compare    bool           `json:",omitempty"` // the connection goes on with mirror.Volume.Compare
+	// Resync offers to use a Fill's connection for mirror.Resync instead. Version 0.4 ignores that.
+	Resync     bool          `json:",omitempty"`
+	Tokens     mirror.Tokens `json:",omitzero"` // the primary's, with Resync
+	AsksTokens bool          `json:",omitempty"`
+	Whole      bool          `json:",omitempty"` // the join has filled and flushed the copy
+	Compare    bool          `json:",omitempty"` // the connection goes on with mirror.Volume.Compare
 }
 
 // peerResponse answers a peerRequest.
-type peerResponse struct{ Refusal string }
+type peerResponse struct {
+	Refusal string
+	Resync  bool          `json:",omitempty"` // the offer is accepted
+	Tokens  mirror.Tokens `json:",omitzero"`  // for AsksTokens
+}
+
+// purpose returns what the connection of a request with a Link is used for.
+func (res peerResponse) purpose(req *peerRequest) mirror.Purpose {
+	if res.Resync {
+		return mirror.Resync
+	}
+	return req.Link
+}
 
 // The second copy's node may need long to reserve its disk. While flushes wait for it, the primary must stay alert.
 const (
@@ -36,8 +53,17 @@ const (
 	maxMessage     = 8 << 10 // bytes
 )
 
-// callSecond sends a request to the second copy's node. The caller closes the connection.
-func (c *localCopy) callSecond(ctx context.Context, m *api.Mirror, req peerRequest) (rpc.MirrorConn, error) {
+// askSecond sends a request to the second copy's node, and returns the response.
+func (c *localCopy) askSecond(ctx context.Context, m *api.Mirror, req peerRequest) (res peerResponse, _ error) {
+	conn, err := c.callSecond(ctx, m, req, &res)
+	if err == nil {
+		conn.Close()
+	}
+	return res, err
+}
+
+// callSecond is askSecond for a connection that goes on. The caller closes it.
+func (c *localCopy) callSecond(ctx context.Context, m *api.Mirror, req peerRequest, res *peerResponse) (rpc.MirrorConn, error) {
 	to := c.View().Nodes[m.Second.Node]
 	if to == nil {
 		return nil, errors.New("its node was removed")
@@ -58,7 +84,7 @@ func (c *localCopy) callSecond(ctx context.Context, m *api.Mirror, req peerReque
 		cancel()
 	}()
 	req.Volume, req.ID, req.Epoch = m.Volume, m.ID, m.Epoch
-	if err := exchange(ctx, conn, req); err != nil {
+	if err := exchange(ctx, conn, req, res); err != nil {
 		conn.Close()
 		return nil, err
 	}
@@ -66,12 +92,11 @@ func (c *localCopy) callSecond(ctx context.Context, m *api.Mirror, req peerReque
 }
 
 // exchange sends a request, and reads its response. The connection is of no use after an error.
-func exchange(ctx context.Context, conn rpc.MirrorConn, req peerRequest) error {
+func exchange(ctx context.Context, conn rpc.MirrorConn, req peerRequest, res *peerResponse) error {
 	stop := context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })
-	var res peerResponse
 	err := send(conn, req)
 	if err == nil {
-		err = receive(conn, &res)
+		err = receive(conn, res)
 	}
 	inTime := stop()
 	switch {

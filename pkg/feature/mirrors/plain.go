@@ -179,7 +179,7 @@ func (c *localCopy) end(ctx context.Context, m *api.Mirror, note api.MirrorCopy)
 			return c.fail(ctx, m, err)
 		}
 	default:
-		err := c.checkCopy(ctx, m, note)
+		err := c.checkCopy(ctx, m, note, mirror.CheckMount)
 		if isRestore := m.Ending == ""; err != nil && isRestore {
 			return c.endWithoutCopy(ctx, m, err)
 		}
@@ -228,8 +228,18 @@ func (c *localCopy) retire(ctx context.Context, note api.MirrorCopy, loops *sync
 	if err := c.removeMountPoint(ctx); err != nil {
 		return err
 	}
-	if !note.Whole || c.Size() == 0 {
-		return c.Remove()
+	if !note.Whole || c.Size() == 0 { // the node may have kept an earlier image
+		if err := c.FallBack(); err != nil {
+			return err
+		}
+		note, err := c.Note()
+		if err != nil {
+			return err
+		}
+		if !note.Whole || c.Size() == 0 {
+			return c.Remove()
+		}
+		written = c.Written()
 	}
 	retired, err := c.Retire(volume.RetiredSuffix(written))
 	if err != nil {

@@ -230,11 +230,18 @@ func (p *planner) mustStopForMount(m *api.Mirror) bool {
 	case volume.HasFailed(m, m.Primary.Node), volume.RunsOlderVersion(p.snap, m.Primary.Node):
 		return true
 	case volume.IsMounted(m):
-		return m.Mounted != m.MirrorSpec // its size or flush has changed
+		return m.Mounted != m.MirrorSpec && !growsInUse(p.snap, m) // its size or flush has changed
 	case !m.Made && volume.InUse(p.snap, m): // tasks still run on the plain volume
 		return true
 	}
 	return m.Order == api.MirrorMount
+}
+
+// growsInUse reports whether the primary can give a mirror its new settings while the tasks run on.
+func growsInUse(snap *api.Snapshot, m *api.Mirror) bool {
+	n := snap.Nodes[m.Primary.Node]
+	isAble := n != nil && n.Info.Has(api.FeatureMirrorMarks) && !volume.StatusOf(snap, m).MustRemount
+	return isAble && onlyGrows(m) && m.Order != api.MirrorMount
 }
 
 // installsOn reports whether a transfer is installing other content of a mirror's volume on a node.

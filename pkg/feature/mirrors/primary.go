@@ -24,15 +24,19 @@ type primaryState struct {
 	refused  string // why the second copy is of no use
 	joins    int    // since the last one that has lasted
 	lastJoin time.Time
+	spoiled  bool // the last join has failed because the primary could not read its own copy
+
+	overtaken volume.MirrorIncident // for the next report
 
 	plain *api.Generation // see volume.Proposal.Plain; nil: not looked at since the first copy was made
 
 	failures  int // to make or mount the copy, in a row
 	notBefore time.Time
 
-	reported   time.Time
-	endCompare context.CancelFunc // nil: no comparison runs
-	compared   atomic.Pointer[comparison]
+	reported      time.Time
+	reportedTotal int64
+	endCompare    context.CancelFunc // nil: no comparison runs
+	compared      atomic.Pointer[comparison]
 }
 
 // useMirror forgets the epochs of an earlier mirror. After a restore, they count anew.
@@ -65,12 +69,19 @@ func (c *localCopy) stepAsPrimary(ctx context.Context, m *api.Mirror, note api.M
 		return nil
 	case isLeftOver(m, status):
 		return c.unmount(ctx, note)
+	case status.Hangs && c.secondMayTakeOver(m):
+		return c.fail(ctx, m, errors.New("its disk finishes no request"))
 	case status.State == mirror.Broken, status.Epoch != m.Epoch, c.primary.refused != "":
 		return c.goAlone(ctx, m, status)
 	case status.Stopping:
 		return nil
 	}
 	return c.whileMounted(ctx, m, status, loops)
+}
+
+// secondMayTakeOver reports whether the second copy is current, and its node seems able to mount it.
+func (c *localCopy) secondMayTakeOver(m *api.Mirror) bool {
+	return m.Current && volume.IsReady(c.View(), m.Second.Node) && !volume.HasFailed(m, m.Second.Node)
 }
 
 // isLeftOver reports whether the primary's process has outlived a fault, or two promotions.
@@ -102,14 +113,50 @@ func (c *localCopy) whileMounted(ctx context.Context, m *api.Mirror, status mirr
 		}
 	}
 	switch {
+	case !unmounts && status.Marks && onlyGrows(m):
+		return c.claimSize(ctx, m)
 	case !unmounts && volume.SecondMustGo(m):
 		return c.goAlone(ctx, m, status)
+	case !unmounts && status.State == mirror.Alone && status.Marks && status.Size < c.Size():
+		return c.Grow()
 	case !unmounts && status.State == mirror.Alone && volume.IsReady(c.View(), m.Second.Node):
-		c.invite(ctx, m)
+		c.invite(ctx, m, status)
 	case status.State == mirror.Mirrored && !m.Current:
 		return c.endJoin(ctx, m)
 	}
 	return c.report(ctx, m, status, obstacle, loops)
+}
+
+// onlyGrows reports whether a mounted mirror needs no other change than a larger size.
+func onlyGrows(m *api.Mirror) bool {
+	return volume.IsMounted(m) && m.Mounted.Size < m.Size && m.Mounted.SelfFlush == m.SelfFlush
+}
+
+// claimSize enlarges the image, and goes on alone. The next steps have the process grow, and join the second copy at the new size.
+func (c *localCopy) claimSize(ctx context.Context, m *api.Mirror) error {
+	c.enlarge(m.Size)
+	claimed, err := c.claim(ctx, m, volume.Proposal{Kind: volume.Mount, Mounted: m.MirrorSpec})
+	if err != nil {
+		return err
+	}
+	return c.GoAlone(claimed.Epoch)
+}
+
+// enlarge gives the image a size if the disk has room. Otherwise the volume goes on with its present one, and has a problem.
+func (c *localCopy) enlarge(size int64) {
+	if c.Size() >= size {
+		return
+	}
+	if err := c.Reserve(size); err != nil {
+		c.Log.Warn("a mirror cannot grow", "volume", c.Name, "err", err)
+	}
+}
+
+// keepReserved allocates the blocks that the image has lost. Without them, the copy works until the disk is full.
+func (c *localCopy) keepReserved() {
+	if err := c.Reserve(c.Size()); err != nil {
+		c.Log.Warn("a mirror's copy is not fully reserved", "volume", c.Name, "err", err)
+	}
 }
 
 // withoutProcess carries out an order that needs the volume unmounted, or else mounts it. The second copy's process
@@ -165,14 +212,23 @@ func (c *localCopy) makeAndMount(ctx context.Context, m *api.Mirror, old api.Mir
 }
 
 // checkCopy fails unless the copy has every acknowledged write, and can be mounted. A disk may be new, or a snapshot from an earlier time.
-func (c *localCopy) checkCopy(ctx context.Context, m *api.Mirror, note api.MirrorCopy) error {
+func (c *localCopy) checkCopy(ctx context.Context, m *api.Mirror, note api.MirrorCopy, depth mirror.Check) error {
 	switch {
 	case note.ID != m.ID || c.Size() == 0:
 		return errors.New("its copy is missing")
-	case !volume.HasAllWrites(m, note):
+	case !volume.HasAllWrites(m, note), c.isBehindSecond(ctx, m):
 		return errors.New("its copy is from an earlier time")
 	}
-	return c.Open(ctx, func(string) error { return nil })
+	return c.Check(ctx, depth)
+}
+
+// isBehindSecond finds a snapshot from the present epoch, as far as the second copy's node answers.
+func (c *localCopy) isBehindSecond(ctx context.Context, m *api.Mirror) bool {
+	if !c.secondMayTakeOver(m) {
+		return false
+	}
+	second, err := c.askSecond(ctx, m, peerRequest{AsksTokens: true})
+	return err == nil && c.Tokens().Behind(second.Tokens)
 }
 
 // mount mounts the mirror on the engine's directory of the volume. The content is in the mirror, so no container can start without it.
@@ -188,7 +244,11 @@ func (c *localCopy) mount(ctx context.Context, m *api.Mirror, note api.MirrorCop
 			return c.fail(ctx, m, err)
 		}
 	}
-	if err := c.checkCopy(ctx, m, note); err != nil {
+	depth := mirror.CheckMount
+	if c.secondMayTakeOver(m) { // a join that cannot read a marked region would leave neither copy whole
+		depth = mirror.CheckMarked
+	}
+	if err := c.checkCopy(ctx, m, note, depth); err != nil {
 		return c.fail(ctx, m, err)
 	}
 	claimed, err := c.claim(ctx, m, volume.Proposal{Kind: volume.Mount, Mounted: m.MirrorSpec, Plain: c.primary.plain})
@@ -203,11 +263,8 @@ func (c *localCopy) mount(ctx context.Context, m *api.Mirror, note api.MirrorCop
 
 // startPrimary gives the image its size, and starts the process that mounts it above the directory content.
 func (c *localCopy) startPrimary(ctx context.Context, m *api.Mirror, content string) error {
-	if c.Size() < m.Size {
-		if err := c.Reserve(m.Size); err != nil {
-			c.Log.Warn("a mirror cannot grow", "volume", c.Name, "err", err)
-		}
-	}
+	c.keepReserved()
+	c.enlarge(m.Size)
 	if err := c.setAside(ctx, content); err != nil {
 		return err
 	}
@@ -231,7 +288,7 @@ func (c *localCopy) goAlone(ctx context.Context, m *api.Mirror, status mirror.St
 	if err != nil {
 		return err
 	}
-	c.primary.refused = ""
+	c.primary.refused, c.primary.spoiled = "", status.OwnFailure
 	c.Log.Info("mirror goes on with one copy", "volume", c.Name, "epoch", claimed.Epoch, "why", cmp.Or(fault, status.Why, "its second copy changes"))
 	return c.GoAlone(claimed.Epoch)
 }
@@ -239,7 +296,8 @@ func (c *localCopy) goAlone(ctx context.Context, m *api.Mirror, status mirror.St
 // faultOfSecond says why the leader should avoid the second copy's node, or returns "". A link that breaks after its
 // join is no fault of that node, unless that happens again and again.
 func (c *localCopy) faultOfSecond(m *api.Mirror, status mirror.Status) string {
-	if status.Epoch != m.Epoch { // the link was that of an earlier second copy
+	wasEarlierCopy := status.Epoch != m.Epoch
+	if wasEarlierCopy || status.OwnFailure {
 		return ""
 	}
 	breaksOften := c.primary.joins > 3 && !c.primary.joinHasLasted()
@@ -250,42 +308,49 @@ func (c *localCopy) faultOfSecond(m *api.Mirror, status mirror.Status) string {
 }
 
 // invite gives the two processes their connections. A failure needs a new epoch.
-func (c *localCopy) invite(ctx context.Context, m *api.Mirror) {
+func (c *localCopy) invite(ctx context.Context, m *api.Mirror, status mirror.Status) {
 	p := &c.primary
 	if p.joinHasLasted() {
 		p.joins = 0
 	}
-	pauses := volume.HasFailed(m, m.Second.Node) && time.Since(p.lastJoin) < joinPauses.After(p.joins)
+	hasFailed := volume.HasFailed(m, m.Second.Node) || p.spoiled
+	pauses := hasFailed && time.Since(p.lastJoin) < joinPauses.After(p.joins)
 	if p.invited == m.Epoch || pauses {
 		return
 	}
 	p.invited = m.Epoch
 	p.joins++
 	p.lastJoin = time.Now()
-	for _, purpose := range []mirror.Purpose{mirror.Fill, mirror.Leg} {
-		if err := c.link(ctx, m, purpose); err != nil {
+	first := peerRequest{Link: mirror.Fill, Size: c.Size()}
+	if status.Marks {
+		first.Resync, first.Tokens = true, c.Tokens()
+	}
+	for _, req := range []peerRequest{first, {Link: mirror.Leg, Size: first.Size}} {
+		if err := c.link(ctx, m, req); err != nil {
 			p.refused = err.Error()
-			return
+			break
 		}
+	}
+	if p.refused == hasNewerCopy {
+		p.overtaken = volume.MirrorIncident{At: time.Now().UTC(), Hostname: m.Second.Hostname}
 	}
 }
 
 // link opens one of the two connections of a join.
-func (c *localCopy) link(ctx context.Context, m *api.Mirror, purpose mirror.Purpose) error {
-	conn, err := c.callSecond(ctx, m, peerRequest{Link: purpose, Size: c.Size()})
+func (c *localCopy) link(ctx context.Context, m *api.Mirror, req peerRequest) error {
+	var res peerResponse
+	conn, err := c.callSecond(ctx, m, req, &res)
 	if err != nil {
 		return err
 	}
-	return passToProcess(conn, c.Copy, m.Epoch, purpose)
+	return passToProcess(conn, c.Copy, m.Epoch, res.purpose(&req))
 }
 
 // endJoin follows the order of the rules: flushes wait for the copy already, then it is marked as whole, then current.
 func (c *localCopy) endJoin(ctx context.Context, m *api.Mirror) error {
-	conn, err := c.callSecond(ctx, m, peerRequest{Whole: true})
-	if err != nil {
+	if _, err := c.askSecond(ctx, m, peerRequest{Whole: true}); err != nil {
 		return api.Errorf(api.CodeUnavailable, "%v", err) // the link may break meanwhile, so no pause may grow
 	}
-	conn.Close()
-	_, err = c.propose(ctx, m, volume.Proposal{Kind: volume.EndJoin})
+	_, err := c.propose(ctx, m, volume.Proposal{Kind: volume.EndJoin})
 	return err
 }

@@ -12,11 +12,7 @@ import (
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
-const (
-	fillingPercent = 85
-	// differenceMemory is how long a difference between the copies stays a problem.
-	differenceMemory = 24 * time.Hour
-)
+const fillingPercent = 85
 
 func problems(snap *api.Snapshot, now time.Time) (found []api.Problem) {
 	if _, err := api.Mirrors.All(snap); err != nil {
@@ -59,12 +55,11 @@ func (g *group) problemsOf(m *api.Mirror, now time.Time) (found []api.Problem) {
 	case status.Used*100 >= status.Total*fillingPercent:
 		add(api.ProblemVolumeFilling, fmt.Sprintf("it is %d%% full: %s of %s", status.Used*100/status.Total, overview.Bytes(status.Used), overview.Bytes(status.Total)),
 			"raise x-orch.size in the compose file and deploy, or delete files")
-	case hasNotGrown(m, status, now):
+	case hasNotGrown(m, status):
 		add(api.ProblemVolumeFilling, "it could not grow to "+overview.Bytes(m.Size)+" on "+m.Primary.Hostname, "free some space on that node, and deploy with a larger size")
 	}
-	if now.Sub(status.Differed) < differenceMemory {
-		add(api.ProblemMirrorDiffered, "a comparison has found different data in its two copies; orch has taken those of the primary for both",
-			"check the disks of both nodes, and the data with its program's own tools; restore a backup if it is damaged")
+	for _, damage := range recentDamage(m, status, now) {
+		add(api.ProblemMirrorDiffered, damage.why, damage.do)
 	}
 	return found
 }
@@ -80,10 +75,9 @@ func (g *group) secondCouldRunTasks(m *api.Mirror) bool {
 }
 
 // hasNotGrown reports whether a mirror's file system is too small for its size. A report from before the last mount
-// does not count, so the join after that mount must have ended a while ago.
-func hasNotGrown(m *api.Mirror, status volume.MirrorStatus, now time.Time) bool {
-	joinHasEnded := m.Current && now.Sub(status.Equal) > time.Minute
-	return m.Mounted == m.MirrorSpec && joinHasEnded && status.Total < volume.MirrorCapacity(m.Size)
+// does not count, so the join after that mount must have ended.
+func hasNotGrown(m *api.Mirror, status volume.MirrorStatus) bool {
+	return m.Mounted == m.MirrorSpec && m.Current && status.Total < volume.MirrorCapacity(m.Size)
 }
 
 // restoreOrForget is the advice for a volume whose current copies are all out of reach.
@@ -97,10 +91,10 @@ func (g *group) restoreOrForget(name string) string {
 
 // whyDown says why a mirror serves no task, and what to do. Both are empty if it does, or will soon.
 func (g *group) whyDown(m *api.Mirror) (why, do string) {
-	obstacle := volume.StatusOf(g.snap, m).Obstacle
+	status := volume.StatusOf(g.snap, m)
 	switch phase := volume.PhaseOf(g.snap, m); {
-	case obstacle != "" && m.Order != "" && volume.IsMounted(m):
-		return "its tasks are stopped for a change on " + m.Primary.Hostname + ", but " + obstacle, "fix that, and orch goes on"
+	case status.Obstacle != "" && m.Order != "" && volume.IsMounted(m):
+		return "its tasks are stopped for a change on " + m.Primary.Hostname + ", but " + status.Obstacle, "fix that, and orch goes on"
 	case g.records.Transfer(m.Volume) != nil:
 		return "", ""
 	case phase == volume.PhaseInDoubt:
@@ -111,6 +105,8 @@ func (g *group) whyDown(m *api.Mirror) (why, do string) {
 		return g.whyFailed(m)
 	case phase == volume.PhaseLost:
 		return g.whyLost(m)
+	case status.Hangs:
+		return "its disk on " + m.Primary.Hostname + " finishes no request, and no current copy can take over", "check that node's disk, and reboot the node if that does not help"
 	}
 	return "", ""
 }

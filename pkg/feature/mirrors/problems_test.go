@@ -81,10 +81,12 @@ func TestFillingBeginsAt85Percent(t *testing.T) {
 
 func TestFailedGrowthIsAProblem(t *testing.T) {
 	w := newWorld(t, "data")
-	w.does("data", "a", volume.Mount, volume.EndJoin)
 	w.reports(func(s *volume.MirrorStatus) { s.Total = 256 << 20 })
-	w.tells() // the report may be from before the mount
-	w.now = w.now.Add(2 * time.Minute)
+	w.does("data", "a", volume.Mount)
+	if all := problems(w.snap, w.now); len(all) != 1 || all[0].Code != api.ProblemMirrorSingle {
+		t.Errorf("the report is from before the mount, but the problems are %+v", all)
+	}
+	w.does("data", "a", volume.EndJoin)
 	w.tells("volume-filling", "could not grow to 1.0 GiB on a")
 	w.reports(func(s *volume.MirrorStatus) { s.Total = 960 << 20 })
 	w.tells()

@@ -12,7 +12,7 @@ import (
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
-// comparison is the result of a comparison of the two copies.
+// comparison is the result of a comparison by the daemons. Only a link with a process of version 0.4 needs one.
 type comparison struct {
 	epoch uint64
 	equal bool
@@ -28,29 +28,32 @@ func (p *primaryState) stopComparing() {
 // report sends the status if it has changed enough, and compares the copies when that is due.
 func (c *localCopy) report(ctx context.Context, m *api.Mirror, process mirror.Status, obstacle string, loops *sync.WaitGroup) error {
 	p := &c.primary
-	if time.Since(p.reported) < time.Second {
+	isResized := process.Total != p.reportedTotal // the leader must know that before a join ends: see hasNotGrown
+	if time.Since(p.reported) < time.Second && !isResized {
 		return nil
 	}
-	p.reported = time.Now()
+	p.reported, p.reportedTotal = time.Now(), process.Total
 	p.failures = 0
 	old := volume.StatusOf(c.View(), m)
-	next := withProgress(old, process)
-	next.Obstacle = obstacle
+	next := withFindings(withProgress(old, process), m, process.Findings)
+	next.Obstacle, next.Hangs, next.MustRemount = obstacle, process.Hangs, !process.Marks && onlyGrows(m)
+	if p.overtaken.At.After(next.Damage.Overtaken.At) {
+		next.Damage.Overtaken = p.overtaken
+	}
 
 	linked := process.State == mirror.Mirrored && m.Current
-	done := p.compared.Load()
+	done, differs := p.compared.Load(), false
 	switch {
 	case done == nil:
-		if linked && c.comparisonIsDue(old) {
-			comparing, end := context.WithCancel(ctx)
-			p.endCompare = end
-			loops.Go(func() { p.compared.Store(c.compare(comparing, m)) })
+		if linked && c.comparisonIsDue(next) {
+			c.beginComparison(ctx, m, process, loops)
 		}
 	case done.err != nil, done.epoch != m.Epoch, !linked: // a result counts only if the link has held
 	case done.equal:
 		next.Equal = time.Now().UTC()
 	default:
-		next.Differed = time.Now().UTC()
+		next.Differed, next.Damage.DifferedFiles = time.Now().UTC(), ""
+		differs = true
 	}
 
 	if next != old {
@@ -63,7 +66,7 @@ func (c *localCopy) report(ctx context.Context, m *api.Mirror, process mirror.St
 		p.compared.Store(nil)
 		p.endCompare = nil
 	}
-	if next.Differed != old.Differed { // tasks have read the primary's copy, so that one counts
+	if differs { // tasks have read the primary's copy, so that one counts
 		p.refused = "its data has differed from the primary's"
 	}
 	return nil
@@ -89,6 +92,16 @@ func (c *localCopy) comparisonIsDue(status volume.MirrorStatus) bool {
 	return time.Since(status.Equal).Abs() > cmp.Or(c.CompareEvery, 7*24*time.Hour)
 }
 
+func (c *localCopy) beginComparison(ctx context.Context, m *api.Mirror, process mirror.Status, loops *sync.WaitGroup) {
+	if process.ComparesItself {
+		_ = c.BeginComparison() // the link may have broken meanwhile
+		return
+	}
+	comparing, end := context.WithCancel(ctx)
+	c.primary.endCompare = end
+	loops.Go(func() { c.primary.compared.Store(c.compare(comparing, m)) })
+}
+
 // compare compares the copies. After a failure it waits, so that the next attempt does not follow at once.
 func (c *localCopy) compare(ctx context.Context, m *api.Mirror) *comparison {
 	equal, err := c.compareWithSecond(ctx, m)
@@ -100,7 +113,7 @@ func (c *localCopy) compare(ctx context.Context, m *api.Mirror) *comparison {
 }
 
 func (c *localCopy) compareWithSecond(ctx context.Context, m *api.Mirror) (equal bool, _ error) {
-	conn, err := c.callSecond(ctx, m, peerRequest{Compare: true})
+	conn, err := c.callSecond(ctx, m, peerRequest{Compare: true}, &peerResponse{})
 	if err != nil {
 		return false, err
 	}

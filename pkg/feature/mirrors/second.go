@@ -19,6 +19,10 @@ func (k *Keeper) ServeMirror(ctx context.Context, from api.NodeID, conn rpc.Mirr
 	if err := receive(conn, &req); err != nil {
 		return
 	}
+	if req.AsksTokens {
+		_ = send(conn, peerResponse{Tokens: k.tokensOf(&req)})
+		return
+	}
 	c, err := k.awaitCopy(ctx, from, &req)
 	if err == nil {
 		err = c.handleRequest(ctx, from, &req)
@@ -31,6 +35,18 @@ func (k *Keeper) ServeMirror(ctx context.Context, from api.NodeID, conn rpc.Mirr
 	if err := c.serveConnection(ctx, conn, &req); err != nil && ctx.Err() == nil {
 		k.Log.Warn("cannot serve the primary of a mirror", "volume", req.Volume, "err", err)
 	}
+}
+
+// tokensOf returns the tokens of the node's whole copy of a mirror, or none. It waits neither for the view nor for a step.
+func (k *Keeper) tokensOf(req *peerRequest) mirror.Tokens {
+	if !isDirectoryName(req.Volume) {
+		return mirror.Tokens{}
+	}
+	v := k.Machine.Volume(req.Volume)
+	if note, _ := v.Note(); note.ID != req.ID || !note.Whole {
+		return mirror.Tokens{}
+	}
+	return v.Tokens()
 }
 
 // isSecondFor reports whether a record has this node as the second copy of a request's sender. m may be nil.
@@ -81,47 +97,38 @@ func (c *localCopy) handleRequest(ctx context.Context, from api.NodeID, req *pee
 	case !c.isSecondFor(m, from, req), phase == volume.PhaseInDoubt, isLate:
 		return errors.New("the mirror has changed")
 	case beginsJoin:
-		return c.beginJoin(ctx, m, note, req.Size)
+		return c.beginJoin(ctx, m, note, req)
 	case note.Epoch != req.Epoch || note.Primary:
 		return errors.New("its copy has changed")
 	case req.Whole:
 		note.Whole = true
-		return c.SetNote(note)
+		if err := c.SetNote(note); err != nil {
+			return err
+		}
+		c.keepReserved() // a fill by QEMU 7.2 frees the blocks of zeroes
 	}
 	return nil
 }
 
 // serveConnection accepts a request, and then uses its connection for a link or a comparison.
 func (c *localCopy) serveConnection(ctx context.Context, conn rpc.MirrorConn, req *peerRequest) error {
-	if err := send(conn, peerResponse{}); err != nil {
+	var res peerResponse
+	if req.Resync {
+		status, _ := c.Status() // without a process, the link fails anyway
+		res.Resync = status.Marks
+	}
+	if err := send(conn, res); err != nil {
 		return err
 	}
 	switch {
 	case req.Link != "":
-		return passToProcess(conn, c.Copy, req.Epoch, req.Link)
+		return passToProcess(conn, c.Copy, req.Epoch, res.purpose(req))
 	case req.Compare:
 		stop := context.AfterFunc(ctx, func() { conn.Close() })
 		defer stop()
 		return c.ServeSums(conn)
 	}
 	return nil
-}
-
-// beginJoin gives up the node's copy. The note says so before the first write.
-func (c *localCopy) beginJoin(ctx context.Context, m *api.Mirror, old api.MirrorCopy, size int64) error {
-	if err := c.unmount(ctx, old); err != nil {
-		return err
-	}
-	if err := c.stepDown(ctx, old); err != nil {
-		return err
-	}
-	if err := c.SetNote(api.MirrorCopy{ID: m.ID, Cluster: m.Cluster, Epoch: m.Epoch}); err != nil {
-		return err
-	}
-	if err := c.Reserve(size); err != nil {
-		return err
-	}
-	return c.Copy.Start(ctx, mirror.Config{Epoch: m.Epoch})
 }
 
 // stepDown unmounts the volume on a node that was the primary.

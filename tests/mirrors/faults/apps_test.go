@@ -40,7 +40,7 @@ type app struct {
 	server  func(dir, sockets string) []string
 	open    func(dir, sockets string) (table, error)
 
-	next          atomic.Int64
+	next, starts  atomic.Int64
 	asked, audits atomic.Int64 // the numbers of the last audit that the test has asked for, and that has ended
 
 	mu          sync.Mutex
@@ -66,6 +66,7 @@ func (a *app) counts() (acked int, lost []int64) {
 func (a *app) run(ctx context.Context, m *machine) {
 	dir, sockets := filepath.Join(m.engine.content(volumeName), a.name), filepath.Join(m.dir, "sockets")
 	m.w.logf("%s starts on %s", a.name, m.id)
+	a.starts.Add(1)
 	defer m.w.logf("%s has ended on %s", a.name, m.id)
 	ctx, end := context.WithCancel(ctx)
 	var server sync.WaitGroup

@@ -45,6 +45,7 @@ type disk struct {
 	cuts          int                       // a connection from before the last power cut gets only errors
 	fails         func(command uint16) bool // nil: none does
 	ignoreFlushes bool
+	unreadable    map[uint64]bool // bad sectors, until they are overwritten
 }
 
 func (d *disk) mountPoint() string { return filepath.Join(d.dir, "state") }
@@ -66,6 +67,32 @@ func (d *disk) cutPower(chance float64) {
 		clear(d.cache)
 		d.cuts++
 	})
+}
+
+// spoil makes each block with a content unreadable, and counts them.
+func (d *disk) spoil(content *block) (spoiled int) {
+	d.change(func() {
+		d.unreadable = map[uint64]bool{}
+		for n, b := range d.stored {
+			if *b == *content {
+				d.unreadable[n] = true
+			}
+		}
+		spoiled = len(d.unreadable)
+	})
+	return spoiled
+}
+
+func (d *disk) badSectors() (n int) {
+	d.change(func() { n = len(d.unreadable) })
+	return n
+}
+
+// snapshot returns a function that takes the disk back to what it has flushed now. The machine must be off for that.
+func (d *disk) snapshot() (restore func()) {
+	var stored map[uint64]*block
+	d.change(func() { stored = maps.Clone(d.stored) })
+	return func() { d.change(func() { d.stored = stored }) }
 }
 
 // serve speaks NBD with the old handshake, which has no options.
@@ -126,6 +153,9 @@ func (d *disk) do(cuts int, command uint16, offset uint64, data []byte) unix.Err
 		if command == nbdWrite {
 			done = copy(b[offset%blockSize:], data)
 			d.cache[n] = new(b)
+			delete(d.unreadable, n)
+		} else if d.unreadable[n] {
+			return unix.EIO
 		} else {
 			done = copy(data, b[offset%blockSize:])
 		}

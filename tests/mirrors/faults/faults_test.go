@@ -31,6 +31,7 @@ const (
 	deadDisk    harm = "dead disk"
 	diskErrors  harm = "some disk errors"
 	drain       harm = "drain"
+	lostMarks   harm = "lost marks" // the next join fills from nothing, beside the whole copy
 
 	primary victim = "the primary"
 	second  victim = "the second"
@@ -55,7 +56,7 @@ func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
 
 func randomFault(r *rand.Rand) fault {
 	f := fault{
-		pick(r, powerCut, powerCut, powerCut, powerCut, powerCut, silentLink, resetLink, isolation, unheard, killProcess, killQEMU, killSink, killFUSE, killKeeper, deadDisk, diskErrors, diskErrors, drain),
+		pick(r, powerCut, powerCut, powerCut, powerCut, powerCut, silentLink, resetLink, isolation, unheard, killProcess, killQEMU, killSink, killFUSE, killKeeper, deadDisk, diskErrors, diskErrors, drain, lostMarks),
 		pick(r, primary, primary, second, second, both),
 		pick(r, atRest, forGood, inResync, inPromotion, leaderless),
 	}
@@ -114,6 +115,10 @@ func (w *world) inflictOn(r *rand.Rand, h harm, m *machine) (repair func()) {
 				m.boot()
 			}
 		}
+	case lostMarks:
+		os.Remove(m.copyFile("marks"))
+		m.kill("run-mirror")
+		return func() {}
 	case drain:
 		w.leader.editNode(m.id, func(n *api.Node) { n.Availability = api.AvailabilityDrain })
 		return func() { w.leader.editNode(m.id, func(n *api.Node) { n.Availability = api.AvailabilityActive }) }
@@ -136,7 +141,7 @@ func (w *world) suffer(r *rand.Rand, f fault) {
 			now := w.leader.record()
 			status, _ := w.machine(now.Primary.Node).volume().Status()
 			if w.linked() != nil {
-				w.inflict(r, killProcess, w.machine(now.Second.Node))
+				w.inflict(r, pick(r, killProcess, killProcess, lostMarks), w.machine(now.Second.Node))
 			}
 			return status.State == mirror.Filling
 		})
@@ -256,7 +261,8 @@ func TestUploads(t *testing.T) {
 }
 
 // TestRandomFaults is the long form. Each seed is a round of ten faults on a new volume. A seed fixes the faults,
-// but not their timing. Every fourth round writes files to a default mount, the others run the databases.
+// but not their timing. Of four rounds, one writes files to a default mount, one scatters writes between two machines,
+// so that each join depends on the marks, and two run the databases.
 func TestRandomFaults(t *testing.T) {
 	var first, last uint64
 	if seeds := os.Getenv("ORCH_MIRROR_FAULTS"); seeds == "" {
@@ -268,13 +274,20 @@ func TestRandomFaults(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			o := options{apps: uploads()}
-			if seed%4 != 0 {
+			switch seed % 4 {
+			case 1:
+				o = options{apps: scatter(), selfFlush: true, twoMachines: true}
+			case 2, 3:
 				o = options{apps: databases(t), selfFlush: true}
 			}
 			w, r := newWorld(t, o), rand.New(rand.NewPCG(seed, 0))
 			w.leader.flaky.Store(true)
 			for range 10 {
-				w.suffer(r, randomFault(r))
+				f := randomFault(r)
+				if o.twoMachines && f.moment == forGood { // nothing heals without the victim
+					f.moment = atRest
+				}
+				w.suffer(r, f)
 			}
 			w.finish()
 		})

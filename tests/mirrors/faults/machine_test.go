@@ -47,7 +47,14 @@ func (m *machine) reachesLeader() bool { return m.hasDaemon.Load() && !m.unheard
 
 func (m *machine) volume() *mirror.Volume { return m.host.Volume(volumeName) }
 
-func (m *machine) image() string { return filepath.Join(m.host.StateDir, volumeName, "disk.img") }
+func (m *machine) image() string { return m.copyFile("disk.img") }
+
+func (m *machine) copyFile(name string) string {
+	return filepath.Join(m.host.StateDir, volumeName, name)
+}
+
+// file returns the path of a file of the volume, while the machine has it mounted.
+func (m *machine) file(name string) string { return filepath.Join(m.engine.content(volumeName), name) }
 
 func (m *machine) boot() {
 	m.w.logf("%s boots", m.id)
@@ -81,9 +88,11 @@ func cutPower(chance float64, machines ...*machine) {
 	}
 }
 
-// kill kills the processes of the machine's copy that have a word in their command lines, and counts them.
+func (m *machine) kill(word string) (killed int) { return m.signal(word, unix.SIGKILL) }
+
+// signal signals the processes of the machine's copy that have a word in their command lines, and counts them.
 // /proc shows only the tests' own processes.
-func (m *machine) kill(word string) (killed int) {
+func (m *machine) signal(word string, signal unix.Signal) (reached int) {
 	entries, _ := os.ReadDir("/proc")
 	for _, e := range entries {
 		pid, err := strconv.Atoi(e.Name())
@@ -95,11 +104,11 @@ func (m *machine) kill(word string) (killed int) {
 			continue
 		}
 		line, _ := os.ReadFile(filepath.Join("/proc", e.Name(), "cmdline"))
-		if strings.Contains(dir+string(line), m.host.RunDir) && strings.Contains(string(line), word) && unix.Kill(pid, unix.SIGKILL) == nil {
-			killed++
+		if strings.Contains(dir+string(line), m.host.RunDir) && strings.Contains(string(line), word) && unix.Kill(pid, signal) == nil {
+			reached++
 		}
 	}
-	return killed
+	return reached
 }
 
 // startDaemon starts a keeper that knows nothing, with its server and an agent.

@@ -6,7 +6,6 @@ import (
 	"net"
 	"os"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -52,33 +51,23 @@ func TestCompare(t *testing.T) {
 	}
 }
 
-func TestKeeperRepairsDifference(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t, options{apps: uploads(), compareEvery: time.Second})
-	status := func() volume.MirrorStatus { return volume.StatusOf(w.leader.snap.Load(), w.leader.record()) }
-	joined := status().Equal
-	w.await("a comparison", func() bool { return status().Equal.After(joined) })
-	if !status().Differed.IsZero() {
-		t.Fatal("the keeper reports a difference between equal copies")
-	}
-	var damaged uint64
-	w.await("a report of the difference", func() bool {
-		if m := w.linked(); m != nil && m.Epoch != damaged { // on a busy machine, a new join may repair it first
-			w.damageSecond(m)
-			damaged = m.Epoch
-		}
-		return !status().Differed.IsZero()
-	})
-	w.awaitHealth()
-	w.checkRows()
-}
-
 func TestGrowth(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t, options{apps: uploads()})
 	const size = 2 * api.MinMirrorSize // more than is free on the disks
+	primary, _ := w.sides()
+	held, err := os.Create(primary.file("held")) // an unmount would wait for it, and then make it fail
+	w.must(err)
+	defer held.Close()
 	w.leader.editRecord(func(m *api.Mirror) { m.Size = size })
 	w.awaitHealth()
+	w.must(unix.Fallocate(int(held.Fd()), 0, 0, api.MinMirrorSize))
+	_, err = held.WriteAt([]byte("beyond the old size"), api.MinMirrorSize-blockSize)
+	w.must(errors.Join(err, held.Sync(), held.Truncate(0), held.Sync()))
+	w.awaitHealth()
+	if starts := w.apps[0].starts.Load(); starts != 1 || w.failedWrites.Load() > 0 {
+		t.Errorf("the task has started %d times, and %d writes have failed", starts, w.failedWrites.Load())
+	}
 	w.checkRows()
 	m := w.leader.record()
 	var system unix.Statfs_t

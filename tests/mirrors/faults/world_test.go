@@ -19,6 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/feature/mirrors"
 	"github.com/orch-dev/orch/pkg/mirror"
 	"github.com/orch-dev/orch/tests/need"
 )
@@ -27,7 +28,7 @@ const volumeName = "data"
 
 var (
 	taskSpec      = api.TaskSpec{Mounts: []api.Mount{{Type: api.MountVolume, Source: volumeName, Target: "/data"}}}
-	shortPatience = mirror.Patience{Silence: time.Second, Stall: 4 * time.Second}
+	shortPatience = mirror.Patience{Silence: time.Second, Stall: 4 * time.Second, Rest: 600 * time.Millisecond}
 	worlds        atomic.Int32
 )
 
@@ -35,6 +36,7 @@ type options struct {
 	apps         []*app
 	selfFlush    bool
 	compareEvery time.Duration
+	twoMachines  bool // so no third one gets the second copy
 }
 
 // world is three machines with one mirrored volume.
@@ -78,10 +80,14 @@ func newWorld(t *testing.T, o options) *world {
 		}
 	})
 	changes := []api.Change{{Service: &api.Service{ID: "app", Spec: api.ServiceSpec{Name: "app", Task: taskSpec}}}}
-	for i, name := range []string{"a", "b", "c"} {
+	names := []string{"a", "b", "c"}
+	if o.twoMachines {
+		names = names[:2]
+	}
+	for i, name := range names {
 		m := w.addMachine(name, filepath.Join(dir, name), netip.AddrFrom4([4]byte{127, byte(1 + number>>8), byte(number), byte(1 + i)}))
 		changes = append(changes, api.Change{Node: &api.Node{ID: m.id, Hostname: name, Addr: m.addr, State: api.NodeReady, Availability: api.AvailabilityActive,
-			Info: api.NodeInfo{Features: []api.NodeFeature{api.FeatureMirrors}}}})
+			Info: api.NodeInfo{Features: []api.NodeFeature{api.FeatureMirrors, api.FeatureMirrorMarks}}}})
 	}
 	snap := (&api.Snapshot{Index: 1, Cluster: &api.Cluster{ID: w.name}}).With(changes)
 	put, err := api.Mirrors.Put(snap, volumeName, &api.Mirror{
@@ -151,6 +157,25 @@ func describe(m *api.Mirror) string {
 
 func (w *world) machine(id api.NodeID) *machine {
 	return w.machines[slices.IndexFunc(w.machines, func(m *machine) bool { return m.id == id })]
+}
+
+// sides returns the machines of the primary and of the second copy.
+func (w *world) sides() (primary, second *machine) {
+	var m *api.Mirror
+	w.await("two current copies", func() bool { m = w.linked(); return m != nil })
+	return w.machine(m.Primary.Node), w.machine(m.Second.Node)
+}
+
+// hasProblem reports whether `orch doctor` would show a problem with all these words.
+func (w *world) hasProblem(words ...string) bool {
+	return slices.ContainsFunc(mirrors.New(nil).Problems(w.leader.snap.Load(), time.Now()), func(p api.Problem) bool {
+		return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(p.Why, word) })
+	})
+}
+
+func (w *world) awaitProblem(words ...string) {
+	w.t.Helper()
+	w.await(fmt.Sprintf("a problem with %q", words), func() bool { return w.hasProblem(words...) })
 }
 
 func (w *world) machineAt(addr net.Addr) *machine {

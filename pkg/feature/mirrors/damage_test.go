@@ -1,0 +1,37 @@
+package mirrors
+
+import (
+	"testing"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/mirror"
+	"github.com/orch-dev/orch/pkg/volume"
+)
+
+func TestDamageIsAProblemForADay(t *testing.T) {
+	files := []string{contentDir + "/posts.ibd", contentDir + "/a\nb"}
+	for want, findings := range map[string]func(time.Time) mirror.Findings{
+		"the disk of a could not read a block; orch has repaired it": func(at time.Time) mirror.Findings { return mirror.Findings{RepairedPrimary: at} },
+		"the disk of b could not read a block; orch has repaired it": func(at time.Time) mirror.Findings { return mirror.Findings{RepairedSecond: at} },
+		`the disk of a could not read a block, in "posts.ibd" and "a\nb"`: func(at time.Time) mirror.Findings {
+			return mirror.Findings{Unreadable: mirror.Damage{At: at, Files: files}}
+		},
+		`different data in its two copies, in "posts.ibd"`: func(at time.Time) mirror.Findings {
+			return mirror.Findings{Differed: mirror.Damage{At: at, Files: files[:1]}}
+		},
+	} {
+		w := newWorld(t, "data")
+		w.reports(func(s *volume.MirrorStatus) { *s = withFindings(*s, w.mirror("data"), findings(w.now)) })
+		w.reports(func(s *volume.MirrorStatus) { *s = withFindings(*s, w.mirror("data"), mirror.Findings{}) }) // of a new process
+		w.tells("mirror-differed", want)
+		w.now = w.now.Add(damageMemory)
+		w.tells()
+	}
+}
+
+func TestHangingDiskIsAProblem(t *testing.T) {
+	w := newWorld(t, "data")
+	w.does("data", "a", volume.GoAlone)
+	w.reports(func(s *volume.MirrorStatus) { s.Hangs = true })
+	w.tells("mirror-down", "its disk on a finishes no request")
+}

@@ -1,0 +1,64 @@
+package mirrors
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/volume"
+)
+
+// redeploy gives the mirror "data" other settings, and reports whether the deploy announces a restart.
+func (w *world) redeploy(edit func(*api.MirrorSpec)) (announcesRestart bool) {
+	w.Helper()
+	spec := w.mirror("data").MirrorSpec
+	edit(&spec)
+	service := api.ServiceSpec{Name: "shop_db", Mode: api.ModeReplicated, Replicas: 1}
+	service.Task.Image, service.Task.Mounts = "db", []api.Mount{{Type: api.MountVolume, Source: "data", Target: "/data"}}
+	plan, err := w.make(change.Deploy{DeployRequest: &api.DeployRequest{Stack: "shop", Services: []api.ServiceSpec{service}, Mirrors: []api.MirrorSpec{spec}}})
+	if err != nil {
+		w.Fatal(err)
+	}
+	w.snap = plan.After()
+	w.lead()
+	return strings.Contains(strings.Join(plan.Consequences().Warnings, "\n"), "its tasks restart")
+}
+
+func double(spec *api.MirrorSpec) { spec.Size *= 2 }
+
+func TestOnlyGrowthLeavesTheTasksRunning(t *testing.T) {
+	withoutMarks := func(n *api.Node) {
+		n.Info.Features = slices.DeleteFunc(slices.Clone(n.Info.Features), func(f api.NodeFeature) bool { return f == api.FeatureMirrorMarks })
+	}
+	for name, c := range map[string]struct {
+		before   func(*world)
+		edit     func(*api.MirrorSpec)
+		restarts bool
+	}{
+		"a larger size":    {func(*world) {}, double, false},
+		"another flush":    {func(*world) {}, func(s *api.MirrorSpec) { s.SelfFlush = true }, true},
+		"both":             {func(*world) {}, func(s *api.MirrorSpec) { double(s); s.SelfFlush = true }, true},
+		"an older primary": {func(w *world) { w.set(withoutMarks, "a") }, double, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, "data")
+			c.before(w)
+			announced := w.redeploy(c.edit)
+			if ordered := w.mirror("data").Order == api.MirrorMount; ordered != c.restarts || announced != c.restarts {
+				t.Errorf("a restart is ordered: %t, and announced: %t; want %t", ordered, announced, c.restarts)
+			}
+		})
+	}
+}
+
+// After an upgrade, the primary's process is the older version's until the next mount.
+func TestOlderProcessGrowsByAMount(t *testing.T) {
+	w := newWorld(t, "data")
+	w.redeploy(double)
+	w.reports(func(s *volume.MirrorStatus) { s.MustRemount = true })
+	w.has("data", "a=b next:b mount")
+	w.does("data", "a", volume.Mount)
+	w.has("data", "a>b next:b")
+}
