@@ -35,7 +35,8 @@ func (m *member) listFeatures() feature.List {
 		mirrors.New(m.mirrors),
 		backups.New(backups.Config{
 			Hostname: m.Hostname, Engine: m.engine, Peers: m.peers, View: m.view, Log: m.log.With("part", "backups"),
-			RunDir: m.resticDir(), CacheDir: filepath.Join(m.StateDir, "restic-cache"), MirrorIsMounted: m.mirrors.IsMounted,
+			RunDir: m.resticDir(), CacheDir: filepath.Join(m.StateDir, "restic-cache"),
+			MirrorIsMounted: m.mirrors.IsMounted, AwaitMirror: m.mirrors.AwaitMount,
 		}),
 		frontdoor.New(frontdoor.Config{ResolvConf: m.ResolvConf, Stats: m.traffic.stats}),
 		netrules.New(netrules.Config{Ledger: m.network.calls, Capture: access{m.engine, m.view}.Capture}),

@@ -19,7 +19,7 @@ func (d *daemon) backupsConfig() backups.Config {
 	k := disk{d}
 	return backups.Config{
 		Hostname: d.name, Engine: k, Peers: d.peers, View: func() *api.Snapshot { return d.agent.View() }, Log: d.log,
-		MirrorIsMounted: d.keeper.IsMounted,
+		MirrorIsMounted: d.keeper.IsMounted, AwaitMirror: d.keeper.AwaitMount,
 		Machine: &work.Machine{
 			Open: func(access api.StoreAccess, patience time.Duration) (work.Repository, error) {
 				return storeClient{d, access, patience}, restic.Validate(access.StoreLocation)

@@ -68,6 +68,72 @@ func checkMirrorStep(snap *api.Snapshot, t *api.Transfer, v api.TransferVolume, 
 	return nil
 }
 
+// mirrorChange says why a mirror is about to take a volume's directory away, or has yet to bring it. It returns "" if
+// the directory stays, also while something keeps the mirror from its change. m may be nil.
+func mirrorChange(snap *api.Snapshot, m *api.Mirror) string {
+	if m == nil || !volume.IsReady(snap, m.Primary.Node) || volume.HasFailed(m, m.Primary.Node) {
+		return ""
+	}
+	isStuck := volume.IsMounted(m) && volume.StatusOf(snap, m).Obstacle != ""
+	if isStuck || m.Order == api.MirrorWait || volume.RunsOlderVersion(snap, m.Primary.Node) {
+		return ""
+	}
+	switch phase := volume.PhaseOf(snap, m); {
+	case phase == volume.PhaseInDoubt:
+		return ""
+	case phase == volume.PhaseNew:
+		return "the mirror " + m.Volume + " is being made"
+	case m.Order != "", !volume.IsMounted(m):
+		return fmt.Sprintf("the mirror %s is changing (%s)", m.Volume, phase)
+	}
+	return ""
+}
+
+// mirrorChanges ends a backup for the sake of a mirror. It is an errInterrupted.
+type mirrorChanges struct{ change string }
+
+func (e mirrorChanges) Error() string { return e.change + "; try again in a moment" }
+
+func (mirrorChanges) Is(target error) bool { return target == errInterrupted }
+
+// checkMirrorStays fails with mirrorChanges if a copy's mirror is changing, or has left the copy's node. A running backup
+// would lose its directory or its task, and would keep the volume from being unmounted.
+func checkMirrorStays(snap *api.Snapshot, one *volumeCopy) error {
+	m, _ := api.Mirrors.Get(snap, one.volume) // the mirrors report an unreadable record
+	if change := mirrorChange(snap, m); change != "" {
+		return mirrorChanges{change}
+	}
+	if m != nil && m.Made && m.Primary.Node != one.node {
+		return mirrorChanges{"the mirror " + m.Volume + " has gone to " + m.Primary.Hostname}
+	}
+	return nil
+}
+
+// awaitSteadyMirrors waits until no mirror changes whose volume is backed up together with this one.
+func (s *server) awaitSteadyMirrors(ctx context.Context, name string, send func(*api.BackupProgress) error) error {
+	said := ""
+	return s.Replica.Await(ctx, func(snap *api.Snapshot) (bool, error) {
+		change := newCatalog(snap).mirrorChangeAround(name)
+		if change == "" || change == said {
+			return change == "", nil
+		}
+		said = change
+		return false, send(&api.BackupProgress{Progress: api.Progress{Step: "waiting: " + change}})
+	})
+}
+
+// mirrorChangeAround is mirrorChange for all volumes that are backed up together with one.
+func (c *catalog) mirrorChangeAround(name string) string {
+	for _, one := range c.where(name, (*volumeCopy).current) {
+		for _, other := range c.backedUpWith(one) {
+			if change := mirrorChange(c.snap, c.records.Mirror(other.volume)); change != "" {
+				return change
+			}
+		}
+	}
+	return ""
+}
+
 // hasMirrorCopy reports whether `orch volume rm --node` would hit one of the two copies of a mirror. The second copy's
 // node may also have an old plain copy. That node may have been the primary, so its volume counts as plain only after
 // the present primary has mounted the mirror.

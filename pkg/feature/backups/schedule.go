@@ -159,8 +159,11 @@ func (c *catalog) obstacle(group []*volumeCopy, now time.Time) string {
 		if t := c.records.Transfer(one.volume); t != nil {
 			return "the " + volume.Describe(t) + " has not ended"
 		}
+		if change := mirrorChange(c.snap, c.records.Mirror(one.volume)); change != "" {
+			return change
+		}
 		for _, t := range tasksWith(c.snap, one.volume, one.node) {
-			if t.Status.State.Before(api.TaskRunning) && t.NotBefore.IsZero() && now.Sub(t.CreatedAt).Abs() < startPatience {
+			if isStarting(t, now) {
 				return "task " + c.snap.TaskName(t) + " is starting"
 			}
 		}
@@ -169,6 +172,12 @@ func (c *catalog) obstacle(group []*volumeCopy, now time.Time) string {
 		}
 	}
 	return ""
+}
+
+// isStarting reports whether a task will probably run soon. It may have waited long for its node, as for a new mirror.
+func isStarting(t *api.Task, now time.Time) bool {
+	isRecent := now.Sub(t.CreatedAt).Abs() < startPatience || now.Sub(t.Status.At).Abs() < startPatience
+	return t.Status.State.Before(api.TaskRunning) && t.NotBefore.IsZero() && isRecent
 }
 
 // keptTransfer is how long the record of an ended transfer stays, for the command that follows it.

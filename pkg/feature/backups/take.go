@@ -19,6 +19,9 @@ import (
 func (s *server) backUp(ctx context.Context, req *api.BackUpRequest, send func(*api.BackupProgress) error) error {
 	ctx, stop := s.whileLeading(ctx)
 	defer stop()
+	if err := s.awaitSteadyMirrors(ctx, req.Volume, send); err != nil {
+		return cmp.Or(context.Cause(ctx), err)
+	}
 	c := newCatalog(s.Replica.Snapshot())
 	if err := c.checkPlain(req.Volume); err != nil {
 		return err
@@ -70,7 +73,11 @@ func (s *server) take(ctx context.Context, owner string, group []*volumeCopy, st
 	began := s.Timestamp()
 	work, stop := s.while(ctx, func(snap *api.Snapshot) error { return checkUndisturbed(snap, group) })
 	defer stop()
-	req, failure := newCatalog(s.Replica.Snapshot()).takeRequest(group, store)
+	snap := s.Replica.Snapshot()
+	if err := checkUndisturbed(snap, group); err != nil { // a task that has stopped for that is no failure
+		return nil, err
+	}
+	req, failure := newCatalog(snap).takeRequest(group, store)
 	var made *api.BackupProgress
 	if failure == nil {
 		id := s.nameBackup(req, owner, group[0].node)
@@ -78,6 +85,7 @@ func (s *server) take(ctx context.Context, owner string, group []*volumeCopy, st
 			return &api.BackupProgress{Backups: recorded}, nil // an earlier attempt of the call got this far
 		}
 		made, failure = s.order(work, id, req, group[0], send)
+		failure = s.blame(ctx, id, group, failure)
 	}
 	if failure != nil && (ctx.Err() != nil || errors.Is(failure, errInterrupted)) {
 		return nil, failure
@@ -98,6 +106,20 @@ func (s *server) take(ctx context.Context, owner string, group []*volumeCopy, st
 	return made, err
 }
 
+// blame returns errInterrupted in place of a failure that a change of the state explains: the node's error may arrive
+// first. The node then forgets the order, because the next attempt has the same ID.
+func (s *server) blame(ctx context.Context, id string, group []*volumeCopy, failure error) error {
+	if failure == nil || errors.Is(failure, errInterrupted) {
+		return failure
+	}
+	snap := s.Replica.Snapshot()
+	disturbance := checkUndisturbed(snap, group)
+	if disturbance != nil && id != "" && volume.IsReady(snap, group[0].node) {
+		s.endOrders(ctx, id, snap.Nodes[group[0].node])
+	}
+	return cmp.Or(disturbance, failure)
+}
+
 // checkAddresses refuses a backup whose store has moved since its start. The new address may be a copy without it.
 func checkAddresses(snap *api.Snapshot, req *api.TakeRequest) error {
 	for _, v := range req.Volumes {
@@ -108,11 +130,14 @@ func checkAddresses(snap *api.Snapshot, req *api.TakeRequest) error {
 	return nil
 }
 
-// checkUndisturbed returns errInterrupted if a transfer is about to replace one of the copies.
+// checkUndisturbed returns errInterrupted if a transfer or a mirror is about to replace one of the copies.
 func checkUndisturbed(snap *api.Snapshot, group []*volumeCopy) error {
 	for _, one := range group {
 		if hold, _ := api.VolumeHolds.Get(snap, one.volume); hold != nil && slices.Contains(hold.Nodes, one.node) {
 			return errInterrupted
+		}
+		if err := checkMirrorStays(snap, one); err != nil {
+			return err
 		}
 	}
 	return nil

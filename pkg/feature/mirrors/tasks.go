@@ -3,6 +3,7 @@ package mirrors
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/mirror"
@@ -28,6 +29,23 @@ func (k *Keeper) Start(ctx context.Context, t *api.Task, start func(context.Cont
 	}
 	defer k.countStarting(t, -1)
 	return start(ctx, t)
+}
+
+// mountPatience limits AwaitMount. A mount may have to replay the file system's log.
+const mountPatience = time.Minute
+
+// AwaitMount waits while this node is about to mount a mirror. The record says "mounted" before the process has started.
+func (k *Keeper) AwaitMount(ctx context.Context, name string) {
+	ctx, cancel := context.WithTimeout(ctx, mountPatience)
+	defer cancel()
+	wait.Poll(ctx, stepInterval, func() bool {
+		m, _ := api.Mirrors.Get(k.View(), name) // the steps report the error
+		if m == nil || m.Primary.Node != k.Node || volume.HasFailed(m, k.Node) || m.Order == api.MirrorWait {
+			return true
+		}
+		status, err := k.Machine.Volume(name).Status()
+		return err == nil && status.State != mirror.Starting
+	})
 }
 
 // countStarting adds n to the number of starting tasks of each of a task's volumes.

@@ -40,6 +40,11 @@ func (w *Worker) serveOrders(mux *rpc.Mux) {
 			what.Stores, what.Volumes = append(what.Stores, v.Store.Name), append(what.Volumes, v.Name)
 		}
 		return w.orders.run(ctx, what, func(ctx context.Context, send func(*api.BackupProgress) error) error {
+			for _, v := range req.Volumes {
+				if w.AwaitMirror != nil {
+					w.AwaitMirror(ctx, v.Name)
+				}
+			}
 			return w.machine().Take(ctx, req, send)
 		}, send)
 	})

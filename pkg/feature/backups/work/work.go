@@ -21,6 +21,8 @@ type Config struct {
 	View func() *api.Snapshot
 	// MirrorIsMounted reports whether a mirror may be mounted on a volume's directory. It is optional.
 	MirrorIsMounted func(name string) bool
+	// AwaitMirror waits while a mirror is about to be mounted on a volume's directory. It is optional.
+	AwaitMirror func(ctx context.Context, name string)
 	// RunDir is in memory. It has the files with a store's credentials while restic runs. CacheDir is restic's.
 	RunDir, CacheDir string
 	Log              *slog.Logger
