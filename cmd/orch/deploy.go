@@ -15,6 +15,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/specflags"
 	"github.com/orch-dev/orch/cmd/orch/internal/stackfiles"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/compose"
 )
 
@@ -56,7 +57,8 @@ tasks run. Services that did not change keep their tasks.
 					return err
 				}
 				defer cli.PrintWarnings(cmd, project.Closed)
-				return showPlan(cmd, c, &plan, &api.PlanRequest{Deploy: req, Unbuilt: lists.Map(builds, func(b *compose.Build) string { return b.Service })})
+				unbuilt := lists.Map(builds, func(b *compose.Build) string { return b.Service })
+				return showPlan(cmd, c, &plan, &api.PlanRequest{Deploy: req, Unbuilt: unbuilt}, func(p *api.Plan) { p.Warnings = unanswered(p.Warnings, project) })
 			}
 			if len(builds) > 0 { // refuse now, because builds take long
 				if err := cli.CheckVersions(cmd, c, req); err != nil {
@@ -70,6 +72,7 @@ tasks run. Services that did not change keep their tasks.
 			if err != nil {
 				return err
 			}
+			res.Warnings = unanswered(res.Warnings, project)
 			defer cli.PrintWarnings(cmd, project.Closed) // as the last lines, because the progress hides earlier ones
 			return awaitDeployed(cmd, c, &w, req, res, project.Unscaled)
 		},
@@ -84,6 +87,13 @@ tasks run. Services that did not change keep their tasks.
 	plan.Define(cmd)
 	w.Define(cmd, 5*time.Minute)
 	return cmd
+}
+
+// unanswered returns the leader's warnings without those about a choice that the file has made.
+func unanswered(warnings []string, project *compose.Project) []string {
+	return slices.DeleteFunc(warnings, func(warning string) bool {
+		return slices.ContainsFunc(project.AlwaysFlush, func(name string) bool { return warning == change.FlushChoice(name) })
+	})
 }
 
 func deployedServices(cmd *cobra.Command, c *cli.Daemon) ([]api.Service, error) {

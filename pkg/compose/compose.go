@@ -56,6 +56,8 @@ type Project struct {
 	Volumes  []VolumeSpec
 	// Mirrors lists the volumes with x-orch.copies, sorted.
 	Mirrors []api.MirrorSpec
+	// AlwaysFlush lists the volumes whose file says flush: always. A MirrorSpec is the same without the key.
+	AlwaysFlush []string
 	// Files lists the secrets and configs that a service uses, with their content.
 	Files []api.FileSpec
 	// Pull has the pull_policy of services, by full name.

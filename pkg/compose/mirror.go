@@ -68,5 +68,8 @@ func (c *converter) mirror(at string, v types.VolumeConfig, given map[string]any
 	if flush != "" && flush != "always" && flush != "self" {
 		c.failAt(at+".flush", fmt.Sprintf("%q does not say who flushes", flush), "use always, or self for a database that flushes its own files")
 	}
+	if flush == "always" {
+		c.project.AlwaysFlush = append(c.project.AlwaysFlush, v.Name)
+	}
 	return api.MirrorSpec{Volume: v.Name, Size: (size + mib - 1) / mib * mib, SelfFlush: flush == "self"}
 }

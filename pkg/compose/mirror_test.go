@@ -36,6 +36,9 @@ volumes:
 	if diff := cmp.Diff(want, project.Mirrors); diff != "" {
 		t.Errorf("mirrors (-want +got):\n%s", diff)
 	}
+	if diff := cmp.Diff([]string{"blog_uploads"}, project.AlwaysFlush); diff != "" {
+		t.Errorf("volumes with flush: always (-want +got):\n%s", diff)
+	}
 	req := api.DeployRequest{Stack: "blog", Services: project.Services, Networks: []api.NetworkSpec{{Name: "blog_default"}}, Mirrors: project.Mirrors}
 	if err := req.Validate(); err != nil {
 		t.Error(err)

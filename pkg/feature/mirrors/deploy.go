@@ -84,6 +84,9 @@ func addMirror(p *change.Plan, stack string, spec api.MirrorSpec) error {
 		return api.Errorf(api.CodeConflict, "volume %s may be out of date: follow `orch doctor` first", name)
 	case m == nil:
 		m = &api.Mirror{Stack: stack, Cluster: snap.Cluster.Epoch}
+		if !spec.SelfFlush {
+			p.Warn("%s", change.FlushChoice(name))
+		}
 		if len(homes) > 0 {
 			p.Warn("volume %s becomes mirrored: its tasks stop while %s copies the data. The plain data stays there, as the volume %[1]s_plain-DATE", name, homes[0])
 		}
