@@ -159,7 +159,7 @@ test-kernel: go ## some of that on the oldest kernel alone
 	packaging/deps.sh kernels
 	$(GO) run ./tests/kernels -suites bullseye -short
 
-test-mirror-gate: go ## QEMU's block layer as a mirror, in emulated machines: low memory, a silent peer, a full disk, shutdowns
+test-mirror-gate: go ## the processes of mirrors under systemd, in emulated machines: low memory, a silent peer, a full disk, reboots (root)
 	packaging/deps.sh mirrors
 	$(GO) run ./tests/mirrors/gate $(GATE_FLAGS)
 

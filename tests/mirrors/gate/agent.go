@@ -51,42 +51,43 @@ func (a *agent) receive() {
 	}
 }
 
-func (a *agent) await(ctx context.Context, answered <-chan wire.Response) (string, error) {
+func (a *agent) await(ctx context.Context, answered <-chan wire.Response) (response wire.Response, _ error) {
 	select {
-	case response := <-answered:
+	case response = <-answered:
 		if response.Error != "" {
-			return response.Output, errors.New(response.Error)
+			return response, errors.New(response.Error)
 		}
-		return response.Output, nil
+		return response, nil
 	case <-a.gone:
-		return "", errors.New("the machine is off")
+		return response, errors.New("the machine is off")
 	case <-time.After(answerLimit):
-		return "", fmt.Errorf("no answer in %s", answerLimit)
+		return response, fmt.Errorf("no answer in %s", answerLimit)
 	case <-ctx.Done():
-		return "", context.Cause(ctx)
+		return response, context.Cause(ctx)
 	}
 }
 
-func (a *agent) ask(ctx context.Context, request wire.Request) (string, error) {
+func (a *agent) ask(ctx context.Context, request wire.Request) (wire.Response, error) {
 	answered := make(chan wire.Response, 1)
 	a.mu.Lock()
 	a.lastID++
 	request.ID, a.waiting[a.lastID] = a.lastID, answered
 	err := json.NewEncoder(a.port).Encode(request)
 	a.mu.Unlock()
-	var output string
-	if err == nil {
-		output, err = a.await(ctx, answered)
-	}
 	if err != nil {
-		return output, fmt.Errorf("%s%s: %w", request.Command, request.File, err)
+		return wire.Response{}, err
 	}
-	return output, nil
+	return a.await(ctx, answered)
 }
 
 // output runs a shell script and returns its output. The script stops at the first command that fails.
 func (a *agent) output(ctx context.Context, format string, args ...any) (string, error) {
-	return a.ask(ctx, wire.Request{Command: fmt.Sprintf(format, args...)})
+	script := fmt.Sprintf(format, args...)
+	response, err := a.ask(ctx, wire.Request{Command: script})
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", script, err)
+	}
+	return response.Output, nil
 }
 
 // do is output without the output.
@@ -96,5 +97,9 @@ func (a *agent) do(ctx context.Context, format string, args ...any) error {
 }
 
 func (a *agent) read(ctx context.Context, file string) (string, error) {
-	return a.ask(ctx, wire.Request{File: file})
+	response, err := a.ask(ctx, wire.Request{File: file})
+	if err != nil {
+		return "", fmt.Errorf("read %s: %w", file, err)
+	}
+	return response.Output, nil
 }

@@ -16,12 +16,9 @@ import (
 // programsFrom is the Debian release whose programs run on every kernel.
 const programsFrom = "trixie"
 
-// oldestXFS makes mkfs.xfs use only the features of Linux 5.10.
-const oldestXFS = "/usr/share/xfsprogs/mkfs/lts_5.10.conf"
-
 var (
-	packages = []string{"systemd", "qemu-utils", "libnbd-bin", "fuse3", "xfsprogs", "mount", "util-linux", "coreutils", "dash", "iproute2", "nbd-client"}
-	modules  = []string{"virtio_pci", "virtio_blk", "virtio_net", "virtio_console", "loop", "fuse", "xfs", "nbd"}
+	packages = []string{"systemd", "qemu-utils", "libnbd-bin", "fuse3", "xfsprogs", "mount", "util-linux", "coreutils", "dash", "iproute2"}
+	modules  = []string{"virtio_pci", "virtio_blk", "virtio_net", "virtio_console", "loop", "fuse", "xfs"}
 )
 
 func rootImage(work string) string { return filepath.Join(work, "root") }
@@ -34,14 +31,11 @@ func buildImages(ctx context.Context, cache, work string, kernels []linux.Kernel
 	if err != nil {
 		return fmt.Errorf("programs of Debian %s: %w", programsFrom, err)
 	}
-	mkfs := exec.CommandContext(ctx, "mkfs.ext4", "-q", "-E", "lazy_itable_init=0", "-d", root, rootImage(work), "3G")
-	if _, err := debian.Output(mkfs); err != nil {
-		return err
+	if err := writeRoot(ctx, root, work); err != nil {
+		return fmt.Errorf("write the root disk: %w", err)
 	}
 	guest := filepath.Join(work, "guest")
-	build := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", guest, "./tests/mirrors/gate/guest")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if _, err := debian.Output(build); err != nil {
+	if err := build(ctx, "./tests/mirrors/gate/guest", guest); err != nil {
 		return err
 	}
 	program, err := os.ReadFile(guest)
@@ -54,6 +48,28 @@ func buildImages(ctx context.Context, cache, work string, kernels []linux.Kernel
 		}
 	}
 	return nil
+}
+
+// writeRoot writes a disk with the unpacked packages and the product.
+func writeRoot(ctx context.Context, unpacked, work string) error {
+	files := filepath.Join(work, "files")
+	defer os.RemoveAll(files)
+	if _, err := debian.Output(exec.CommandContext(ctx, "cp", "--archive", unpacked, files)); err != nil {
+		return err
+	}
+	if err := build(ctx, "./cmd/orch", files+wire.Orch); err != nil {
+		return err
+	}
+	_, err := debian.Output(exec.CommandContext(ctx, "mkfs.ext4", "-q", "-E", "lazy_itable_init=0", "-d", files, rootImage(work), "3G"))
+	return err
+}
+
+// build compiles a package to a static program.
+func build(ctx context.Context, pkg, program string) error {
+	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", program, pkg)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	_, err := debian.Output(cmd)
+	return err
 }
 
 // unpackPrograms returns the directory with the unpacked packages, and downloads them once.
@@ -70,14 +86,5 @@ func unpackPrograms(ctx context.Context, cache string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return a.Root(), a.Unpack(ctx, names, func(root string) error { return formatVolume(ctx, root) })
-}
-
-// formatVolume adds the empty volume to the unpacked packages, with their mkfs.xfs. In an
-// emulated machine, clearing the log of XFS through a mirror takes minutes.
-func formatVolume(ctx context.Context, root string) error {
-	_, err := debian.Output(exec.CommandContext(ctx, root+"/usr/lib/x86_64-linux-gnu/ld-linux-x86-64.so.2",
-		"--library-path", root+"/usr/lib/x86_64-linux-gnu", root+"/usr/sbin/mkfs.xfs", "-q", "-s", "size=4096",
-		"-c", "options="+root+oldestXFS, "-d", fmt.Sprintf("file,name=%s,size=%d", root+wire.EmptyVolume, wire.VolumeSize)))
-	return err
+	return a.Root(), a.Unpack(ctx, names)
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/orch-dev/orch/tests/mirrors/gate/wire"
 )
 
-// machine is an emulated machine with one CPU, 320 MiB of memory and no swap.
+// machine is an emulated machine with one CPU, 384 MiB of memory and no swap.
 type machine struct {
 	number    int // 1 or 2
 	kernel    linux.Kernel
@@ -54,7 +54,7 @@ func (m *machine) String() string  { return fmt.Sprint("n", m.number) }
 func (m *machine) address() string { return fmt.Sprint("10.0.0.", m.number) }
 func (m *machine) mac() string     { return fmt.Sprint("02:00:00:00:00:0", m.number) }
 
-// disks returns the files of vda, the root; of vdb, a spare; and of vdc, which carries a copy to the host.
+// disks returns the files of vda, the root; of vdb, a spare; and of vdc, which gets a copy for its checks.
 func (m *machine) disks() []string { return []string{m.disk, m.disk + ".spare", m.exportDisk()} }
 
 func (m *machine) exportDisk() string { return m.disk + ".export" }
@@ -70,7 +70,7 @@ func (m *machine) install(ctx context.Context, root string) error {
 
 func (m *machine) command() *exec.Cmd {
 	cmd := exec.Command("nice", "-n", "10", "qemu-system-x86_64", "-nodefaults", "-display", "none", "-no-reboot",
-		"-accel", "tcg", "-cpu", "max,-la57,-erms,-fsrm", "-smp", "1", "-m", "320",
+		"-accel", "tcg", "-cpu", "max,-la57,-erms,-fsrm", "-smp", "1", "-m", "384",
 		"-kernel", m.kernel.Image, "-initrd", m.initramfs, "-append", kernelArguments+clockArgument(),
 		"-chardev", "stdio,id=console,mux=on", "-serial", "chardev:console",
 		"-netdev", "tap,id=net,fd=3", "-device", "virtio-net-pci,netdev=net,romfile=,mac="+m.mac(),
@@ -140,8 +140,6 @@ func (m *machine) log() string {
 	content, _ := os.ReadFile(m.console) // install has created it
 	return string(content[min(m.forgotten, len(content)):])
 }
-
-func (m *machine) hasLogged(text string) bool { return strings.Contains(m.log(), text) }
 
 func socketPair() (a, b *os.File, err error) {
 	fds, err := syscall.Socketpair(syscall.AF_UNIX, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)

@@ -1,11 +1,10 @@
-// Command gate tests whether QEMU's block layer can carry mirrored volumes: with almost no
-// free memory, a silent peer, a full disk, and through a shutdown. It boots two
+// Command gate runs the processes of mirrored volumes as units of systemd: with almost no
+// free memory, a silent peer, a full disk, and through a reboot. It boots two
 // emulated machines for each kernel. See docs/maintainers/mirror-engine.md.
 package main
 
 import (
 	"context"
-	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -16,32 +15,28 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/tests/linux"
-	"github.com/orch-dev/orch/tests/mirrors/gate/wire"
 )
 
 // options are the command's flags.
 type options struct {
 	suites, parts     string
-	engine            wire.Engine
 	cache, logs       string
 	pressure, silence time.Duration
 }
 
 var parts = map[string]func(context.Context, *pair) error{
 	"memory":   fullMachine,
-	"plain":    fullMachineWithoutMirror,
 	"silence":  silentPeer,
 	"disk":     fullDisk,
-	"shutdown": orderedShutdown,
-	"careless": carelessShutdown,
+	"reboot":   reboot,
+	"shutdown": otherShutdowns,
 }
 
 func main() {
-	opt := options{engine: wire.NBD}
+	var opt options
 	cache, _ := os.UserCacheDir() // without a home, the cache is in the working directory
-	flag.StringVar(&opt.suites, "suites", "bullseye,sid", "Debian `releases` whose kernels run side by side")
-	flag.StringVar(&opt.parts, "parts", "memory,silence,disk,shutdown,careless", "`parts` to run in turn; there is also plain")
-	flag.Var(&opt.engine, "engine", "the `kind` of the volumes' devices: nbd or fuse")
+	flag.StringVar(&opt.suites, "suites", "bookworm,sid", "Debian `releases` whose kernels run side by side")
+	flag.StringVar(&opt.parts, "parts", "memory,reboot,silence,disk,shutdown", "`parts` to run in turn")
 	flag.StringVar(&opt.cache, "cache", filepath.Join(cache, "orch"), "`directory` for what is downloaded")
 	flag.StringVar(&opt.logs, "logs", ".cache/mirror-gate", "`directory` for the machines' consoles")
 	flag.DurationVar(&opt.pressure, "pressure", 30*time.Minute, "time with almost no free memory")
@@ -71,7 +66,10 @@ func run(ctx context.Context, opt options) error {
 		return err
 	}
 	defer os.RemoveAll(work)
-	if err := errors.Join(os.MkdirAll(opt.logs, 0o755), buildImages(ctx, opt.cache, work, kernels)); err != nil {
+	if err := os.MkdirAll(opt.logs, 0o755); err != nil {
+		return err
+	}
+	if err := buildImages(ctx, opt.cache, work, kernels); err != nil {
 		return err
 	}
 	return each(kernels, func(k linux.Kernel) error {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,6 +70,9 @@ func (p *pair) runParts(ctx context.Context, names []string) error {
 		if err := parts[name](ctx, p); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
+		if err := p.checkLogs(); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
 		p.say("%s passed", name)
 	}
 	return nil
@@ -80,23 +84,23 @@ func (p *pair) newMachine(number int, cable *os.File) *machine {
 		disk: filepath.Join(p.work, name), console: filepath.Join(p.opt.logs, name+".log")}
 }
 
-// limitDirty allows 4 MiB of dirty pages until the next boot. A flush waits behind the dirty
-// pages of other files, and an emulated mirror on a busy host needs minutes for more.
-func (p *pair) limitDirty(ctx context.Context) error {
-	return each(p.machines(), func(m *machine) error { return m.do(ctx, "echo %d >/proc/sys/vm/dirty_bytes", 4<<20) })
-}
-
 // diskTrouble matches the kernel's reports of failed I/O and of a file system's shutdown.
 var diskTrouble = regexp.MustCompile(`(?i).*(I/O error|(space allocation|medium|target) error, dev |writeback error|XFS.*(shut ?down|shutting down|corrupt)|EXT4-fs error|potential data loss)[^\r\n]*`)
 
-// checkLogs fails if a kernel has reported trouble with a disk.
-func (p *pair) checkLogs() error {
-	return each(p.machines(), func(m *machine) error {
-		if line := diskTrouble.FindString(m.log()); line != "" {
-			return fmt.Errorf("the kernel of %s says: %s", m, line)
-		}
-		return nil
-	})
+// killedProcess matches the reports that a process of a mirror was killed, or has crashed. The name of `orch run-mirror`
+// is "exe" once it has executed itself again.
+var killedProcess = regexp.MustCompile(`(Killed process \d+ \((orch|exe|qemu-storage-da|nbdfuse)\)|orch: \S+ has ended \(|` +
+	`orch-mirror-\S+ .*(code=dumped|oom-kill)|\] (panic|fatal error): )[^\r\n]*`)
+
+// checkLogs fails if a machine has reported trouble with a disk, or the death of a mirror's process.
+func (p *pair) checkLogs() error { return each(p.machines(), (*machine).checkLog) }
+
+func (m *machine) checkLog() error {
+	log := m.log()
+	if line := cmp.Or(killedProcess.FindString(log), diskTrouble.FindString(log)); line != "" {
+		return fmt.Errorf("the console of %s says: %s", m, line)
+	}
+	return nil
 }
 
 // each calls do for all items at the same time.

@@ -79,14 +79,3 @@ func (v *volume) awaitWrites(ctx context.Context, before progress, kinds ...stri
 	}
 	return now.failure()
 }
-
-// acknowledged returns the number of flushed records that the writers printed when they stopped.
-func (v *volume) acknowledged() (int, error) {
-	before, _, _ := strings.Cut(wire.Acknowledged, "%d")
-	_, rest, _ := strings.Cut(v.primary.log(), fmt.Sprintf(before, v.name))
-	var n int
-	if _, err := fmt.Sscan(rest, &n); err != nil {
-		return 0, fmt.Errorf("the writers of %s printed no last line: %w", v.name, err)
-	}
-	return n, nil
-}

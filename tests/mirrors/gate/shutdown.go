@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -14,19 +13,20 @@ import (
 // shutdownLimit is the time after which a shutdown counts as a hang.
 const shutdownLimit = 15 * time.Minute
 
-// ending is a way to end a primary.
+// cleanJoin is the most that a join may send after a clean unmount, in bytes.
+const cleanJoin = 8 << 20
+
+// ending is a way to end a machine.
 type ending struct {
 	target   string // of systemd
 	lastLine string // of the kernel
 	silent   bool   // the peer cannot be reached
 }
 
-var endings = []ending{
-	{"reboot", "reboot: Restarting system", false},
-	{"poweroff", "reboot: Power down", true},
-	{"poweroff", "reboot: Power down", false},
-	{"reboot", "reboot: Restarting system", true},
-}
+const (
+	restarted   = "reboot: Restarting system"
+	poweredDown = "reboot: Power down"
+)
 
 func (e ending) String() string {
 	if e.silent {
@@ -35,49 +35,86 @@ func (e ending) String() string {
 	return e.target + "-alive"
 }
 
-// orderedShutdown ends a primary whose volume is a unit that unmounts while the network is up.
-func orderedShutdown(ctx context.Context, p *pair) error { return shutDown(ctx, p, endings, false) }
+// reboot reboots a machine whose peer is alive.
+func reboot(ctx context.Context, p *pair) error {
+	return shutDown(ctx, p, ending{"reboot", restarted, false}, p.crossed(true))
+}
 
-// carelessShutdown leaves the mount to systemd, and the programs to its last SIGTERM and SIGKILL.
-func carelessShutdown(ctx context.Context, p *pair) error { return shutDown(ctx, p, endings[:2], true) }
-
-func shutDown(ctx context.Context, p *pair, endings []ending, careless bool) error {
-	for _, e := range endings {
-		v := p.volume(fmt.Sprint(e, "-", p.volumes), p.n1, p.n2)
-		v.careless = careless
-		if err := errors.Join(p.limitDirty(ctx), v.start(ctx, wire.Flushed, wire.Buffered)); err != nil {
-			return err
-		}
-		wait.Sleep(ctx, settle) // dirty pages pile up
-		if err := endPrimary(ctx, v, e); err != nil {
+// otherShutdowns tries the other endings.
+func otherShutdowns(ctx context.Context, p *pair) error {
+	for i, e := range []ending{{"poweroff", poweredDown, true}, {"poweroff", poweredDown, false}, {"reboot", restarted, true}} {
+		if err := shutDown(ctx, p, e, p.crossed(i == 0)); err != nil {
 			return fmt.Errorf("%s: %w", e, err)
-		}
-		if err := v.primary.boot(ctx); err != nil {
-			return err
-		}
-		if err := errors.Join(p.mend(ctx), v.stopPeer(ctx)); err != nil {
-			return err
-		}
-		if !careless && !e.silent {
-			if err := v.compare(ctx); err != nil {
-				return err
-			}
-		}
-		if err := errors.Join(v.checkCopies(ctx), v.remove(ctx)); err != nil {
-			return err
 		}
 	}
 	return nil
 }
 
-// endPrimary asks systemd to end the machine, and waits until the kernel has done so.
-func endPrimary(ctx context.Context, v *volume, e ending) error {
-	m := v.primary
+// shutDown ends n1 under two crossed mirrors, and boots it again. Both second copies must be able to take over,
+// and must then join by their marks.
+func shutDown(ctx context.Context, p *pair, e ending, volumes []*volume) error {
+	own, other := volumes[0], volumes[1]
+	// An unmount has only a minute, which may be too short for more dirty pages in an emulated machine.
+	if err := p.n1.do(ctx, "echo %d >/proc/sys/vm/dirty_bytes", 4<<20); err != nil {
+		return err
+	}
+	if err := each(volumes, func(v *volume) error { return v.start(ctx) }); err != nil {
+		return err
+	}
+	wait.Sleep(ctx, settle) // dirty pages pile up
+	if err := endMachine(ctx, p, e); err != nil {
+		return err
+	}
+	if err := own.readAcknowledged(ctx); err != nil {
+		return err
+	}
+	if err := other.awaitBreak(ctx); err != nil {
+		return err
+	}
+	if err := other.release(ctx); err != nil {
+		return err
+	}
+	p.n1.forgetLog()
+	if err := p.n1.boot(ctx); err != nil {
+		return err
+	}
+	if err := p.mend(ctx); err != nil {
+		return err
+	}
+	if err := own.mount(ctx); err != nil {
+		return err
+	}
+	if err := each(volumes, func(v *volume) error { return v.rejoin(ctx) }); err != nil {
+		return err
+	}
+	if !e.silent && own.sent > cleanJoin {
+		return fmt.Errorf("%s was unmounted cleanly, but its join sent %d KiB", own.name, own.sent>>10)
+	}
+	if err := own.startWriters(ctx, wire.Buffered); err != nil { // the flushed writer would write lost records again
+		return err
+	}
+	return each(volumes, func(v *volume) error { return v.finish(ctx) })
+}
+
+// rejoin checks the second copy before the join, which would hide a loss.
+func (v *volume) rejoin(ctx context.Context) error {
+	if err := v.checkSecond(ctx); err != nil {
+		return err
+	}
+	return v.joinByMarks(ctx)
+}
+
+// endMachine asks systemd to end n1, and waits until the kernel has done so.
+func endMachine(ctx context.Context, p *pair, e ending) error {
+	m := p.n1
 	if e.silent {
-		if err := v.pair.cut(ctx); err != nil {
+		if err := p.cut(ctx); err != nil {
 			return err
 		}
 		wait.Sleep(ctx, settle)
+	}
+	if err := p.checkLogs(); err != nil {
+		return err
 	}
 	m.forgetLog()
 	start := time.Now()
@@ -94,10 +131,9 @@ func endPrimary(ctx context.Context, v *volume, e ending) error {
 	if !strings.Contains(log, e.lastLine) {
 		return fmt.Errorf("the machine ended without %q", e.lastLine)
 	}
-	trouble := diskTrouble.FindString(log)
-	v.pair.say("%s: the machine ended after %.0f s; first disk error: %q", e, time.Since(start).Seconds(), trouble)
-	if trouble != "" && !v.careless && !e.silent {
-		return errors.New("the volume was not unmounted cleanly")
+	p.say("%s: the machine ended after %.0f s; first disk error: %q", e, time.Since(start).Seconds(), diskTrouble.FindString(log))
+	if e.silent { // the unmount cannot finish, so the volume ends as in a power cut
+		return nil
 	}
-	return nil
+	return m.checkLog()
 }

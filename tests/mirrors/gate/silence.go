@@ -13,44 +13,46 @@ import (
 // settle is the time in which replies that were on their way have reached the writers.
 const settle = 10 * time.Second
 
-// shareDirtyPages restores the kernel's limit of dirty pages, and gives each volume's device a tenth
-// of it (Linux 6.2). Otherwise a waiting mirror takes all, and writes to other disks wait too.
-const shareDirtyPages = `for bdi in /sys/block/loop*/bdi /sys/block/nbd*/bdi; do
-	if test -e $bdi/strict_limit; then echo 10 >$bdi/max_ratio; echo 1 >$bdi/strict_limit; fi
-done
-echo 20 >/proc/sys/vm/dirty_ratio`
-
-// silentPeer lets the writes of three mirrors wait. The link of "broken" is reset first, so its
-// relay ignores QEMU's reconnection. The packets of "silent" and "returns" just vanish. The
-// first two are released to the sink, and the third by the peer's return.
+// silentPeer lets the writes of two mirrors wait. One loses its second copy's process, which resets the link.
+// The packets of the other just vanish. Neither goes on by itself when the network returns.
 func silentPeer(ctx context.Context, p *pair) error {
-	broken, silent, returns := p.volume("broken", p.n1, p.n2), p.volume("silent", p.n1, p.n2), p.volume("returns", p.n2, p.n1)
-	volumes := []*volume{broken, silent, returns}
-	if err := p.limitDirty(ctx); err != nil {
+	reset, silent := p.volume(p.n1, p.n2, false), p.volume(p.n1, p.n2, true)
+	volumes := []*volume{reset, silent}
+	if err := each(volumes, func(v *volume) error { return v.start(ctx) }); err != nil {
 		return err
 	}
-	if err := each(volumes, func(v *volume) error { return v.start(ctx, wire.Flushed, wire.Buffered) }); err != nil {
+	if err := reset.tell(ctx, reset.second, wire.Clear); err != nil {
 		return err
 	}
-	if err := errors.Join(broken.stopPeer(ctx), p.cut(ctx)); err != nil {
+	if err := p.cut(ctx); err != nil {
 		return err
 	}
-	if err := p.n1.do(ctx, shareDirtyPages); err != nil {
+	if err := each(volumes, func(v *volume) error { return v.awaitBreak(ctx) }); err != nil {
 		return err
 	}
 	wait.Sleep(ctx, settle)
 	probed := probe(ctx, p)
-	err := each(volumes, func(v *volume) error { return v.expectWaiting(ctx, p.opt.silence) })
-	if err != nil {
+	if err := each(volumes, func(v *volume) error { return v.expectWaiting(ctx, p.opt.silence) }); err != nil {
 		return err
 	}
-	if err := each(volumes[:2], func(v *volume) error { return v.release(ctx, v.markStale) }); err != nil {
+	if err := p.mend(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(returns.release(ctx, p.mend), probed()); err != nil {
+	if err := each(volumes, func(v *volume) error { return v.expectWaiting(ctx, settle) }); err != nil {
 		return err
 	}
-	return errors.Join(broken.finishAlone(ctx), silent.finishAlone(ctx), returns.finish(ctx), p.checkLogs())
+	if err := each(volumes, func(v *volume) error { return v.release(ctx) }); err != nil {
+		return err
+	}
+	if err := probed(); err != nil {
+		return err
+	}
+	return each(volumes, func(v *volume) error {
+		if err := v.checkSecond(ctx); err != nil {
+			return err
+		}
+		return v.finish(ctx)
+	})
 }
 
 // expectWaiting fails if a flush returns or a write fails during the given time.
@@ -72,14 +74,16 @@ func (v *volume) expectWaiting(ctx context.Context, duration time.Duration) erro
 	return after.failure()
 }
 
-// release calls how, and waits until flushes return again.
-func (v *volume) release(ctx context.Context, how func(context.Context) error) error {
+// release has the primary go on alone, and waits until flushes return again. It notes the records that were
+// acknowledged until then, which the second copy must have.
+func (v *volume) release(ctx context.Context) error {
 	before, err := v.progress(ctx)
 	if err != nil {
 		return err
 	}
+	v.acknowledged = before[wire.Flushed].Writes
 	start := time.Now()
-	if err := how(ctx); err != nil {
+	if err := v.goAlone(ctx); err != nil {
 		return err
 	}
 	if err := v.awaitWrites(ctx, before, wire.Flushed); err != nil {

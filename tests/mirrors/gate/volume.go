@@ -4,55 +4,94 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/mirror"
+	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/tests/mirrors/gate/wire"
 )
 
-// volume is a mirror. Its systemd units are NAME on the primary, NAME-peer and NAME-writers.
+// volume is a mirror. It has the place of the record in Raft.
 type volume struct {
-	pair          *pair
-	name          string
-	primary, peer *machine
-	port          int
-	dir           string // of the copies, on both machines
-	sparse        bool   // the copies are not preallocated
-	careless      bool   // systemd does not stop the primary's programs, and nothing unmounts before they end
+	pair            *pair
+	name            string
+	primary, second *machine
+	stateDir        string // on both machines
+	selfFlush       bool
+
+	epoch        uint64
+	invited      uint64 // the epoch of the last invitation
+	current      bool   // the second copy
+	mayBreak     bool   // a broken link leads to a new join, and is no failure
+	breaks       int
+	sent         int64 // bytes of the last join
+	acknowledged int   // records that each current copy must have
 }
 
-func (p *pair) volume(name string, primary, peer *machine) *volume {
+// crossed returns two volumes, with n1 and n2 as their primaries. The first has `flush: self` if firstFlushesItself,
+// and otherwise the second.
+func (p *pair) crossed(firstFlushesItself bool) []*volume {
+	return []*volume{p.volume(p.n1, p.n2, firstFlushesItself), p.volume(p.n2, p.n1, !firstFlushesItself)}
+}
+
+// volume returns a new volume, whose name tells its way to flush.
+func (p *pair) volume(primary, second *machine, selfFlush bool) *volume {
 	p.volumes++
-	return &volume{pair: p, name: name, primary: primary, peer: peer, port: 7000 + p.volumes, dir: "/var"}
+	name := fmt.Sprint("default-", p.volumes)
+	if selfFlush {
+		name = fmt.Sprint("self-", p.volumes)
+	}
+	return &volume{pair: p, name: name, primary: primary, second: second, stateDir: "/var/lib/mirrors", selfFlush: selfFlush}
 }
 
-func (v *volume) file() string { return v.dir + "/" + v.name + ".img" }
+func (v *volume) machines() []*machine { return []*machine{v.primary, v.second} }
 
-// startUnit starts a service whose output goes to the console.
-const startUnit = "systemd-run --quiet --collect -p StandardOutput=file:/dev/kmsg -p TimeoutStartSec=10min"
+// image returns the file with a machine's copy.
+func (v *volume) image() string { return v.stateDir + "/" + v.name + "/disk.img" }
 
-// start creates and mounts the volume, and starts writers of the given kinds.
-func (v *volume) start(ctx context.Context, kinds ...string) error {
+// call has a machine's agent take a step with its copy, in the present epoch.
+func (v *volume) call(ctx context.Context, m *machine, verb wire.Verb) (mirror.Status, error) {
+	response, err := m.ask(ctx, wire.Request{Call: &wire.Call{
+		Verb: verb, Volume: v.name, StateDir: v.stateDir, Epoch: v.epoch, SelfFlush: v.selfFlush, Second: v.second.address(),
+	}})
+	if err != nil {
+		return response.Status, fmt.Errorf("%s %s on %s: %w", verb, v.name, m, err)
+	}
+	return response.Status, nil
+}
+
+// tell is call without the status.
+func (v *volume) tell(ctx context.Context, m *machine, verb wire.Verb) error {
+	_, err := v.call(ctx, m, verb)
+	return err
+}
+
+// start creates the volume, and starts its writers.
+func (v *volume) start(ctx context.Context) error {
+	if err := v.create(ctx); err != nil {
+		return err
+	}
+	return v.startWriters(ctx, wire.Flushed, wire.Buffered)
+}
+
+// create returns when the volume is mounted, and both copies are current.
+func (v *volume) create(ctx context.Context) error {
+	if err := v.tell(ctx, v.primary, wire.Create); err != nil {
+		return err
+	}
 	if err := v.mount(ctx); err != nil {
 		return err
 	}
-	return v.startWriters(ctx, kinds...)
+	return v.join(ctx)
 }
 
-func (v *volume) mount(ctx context.Context) error {
-	flags := fmt.Sprintf("-engine %s -volume %s -file %s -address %s:%d -sparse=%t -careless=%t",
-		v.pair.opt.engine, v.name, v.file(), v.peer.address(), v.port, v.sparse, v.careless)
-	if err := v.peer.do(ctx, "%s -u %s-peer -p Type=notify guest protect peer %s", startUnit, v.name, flags); err != nil {
-		return err
-	}
-	// Units stop in reverse order: the writers, the volume, the network.
-	stopping := "-p After=network.target -p KillMode=mixed -p TimeoutStopSec=10min"
-	if v.careless {
-		stopping = "-p KillMode=none"
-	}
-	return v.primary.do(ctx, "%s -u %s -p Type=notify %s guest protect primary %s", startUnit, v.name, stopping, flags)
-}
+// startUnit starts a service whose output goes to the console.
+const startUnit = "systemd-run --quiet --collect -p StandardOutput=file:/dev/kmsg"
 
 // startWriters returns when each writer has written.
 func (v *volume) startWriters(ctx context.Context, kinds ...string) error {
 	// Docker gives a container 10 s too. The OOM killer may take a second victim before the hog has ended.
-	err := v.primary.do(ctx, "%s -u %s-writers -p After=%[2]s.service -p TimeoutStopSec=10 -p OOMScoreAdjust=-1000 guest write %[2]s %s",
+	err := v.primary.do(ctx, "%s -u %s-writers -p After=docker.service -p TimeoutStopSec=10 -p OOMScoreAdjust=-1000 guest write %[2]s %s",
 		startUnit, v.name, strings.Join(kinds, " "))
 	if err != nil {
 		return err
@@ -60,26 +99,36 @@ func (v *volume) startWriters(ctx context.Context, kinds ...string) error {
 	return v.awaitWrites(ctx, nil, kinds...)
 }
 
-// markStale does what the product will do once Raft has recorded that the peer's copy is stale.
-func (v *volume) markStale(ctx context.Context) error {
-	return v.primary.do(ctx, "systemctl kill --kill-whom=main --signal=USR1 %s", v.name)
-}
-
-// stop stops the writers, unmounts the volume, and ends the peer's side.
+// stop stops the writers, unmounts the volume, and ends the processes of both copies.
 func (v *volume) stop(ctx context.Context) error {
-	if err := v.primary.do(ctx, "systemctl stop %s-writers %[1]s", v.name); err != nil {
+	// An unmount has only a minute, which may be too short for the dirty pages of an emulated machine.
+	if err := v.primary.do(ctx, "systemctl stop %s-writers; sync -f %s", v.name, wire.MountPoint(v.name)); err != nil {
 		return err
 	}
-	return v.stopPeer(ctx)
+	if err := v.readAcknowledged(ctx); err != nil {
+		return err
+	}
+	if err := v.tell(ctx, v.primary, wire.Unmount); err != nil {
+		return err
+	}
+	return v.tell(ctx, v.second, wire.Clear)
 }
 
-func (v *volume) stopPeer(ctx context.Context) error {
-	return v.peer.do(ctx, "systemctl stop %s-peer || ! systemctl is-active %[1]s-peer", v.name)
-}
-
-func (v *volume) machines() []*machine { return []*machine{v.primary, v.peer} }
-
-// remove deletes the copies of a stopped volume.
-func (v *volume) remove(ctx context.Context) error {
-	return each(v.machines(), func(m *machine) error { return m.do(ctx, "rm -f %s %s/filler; sync -f %[2]s", v.file(), v.dir) })
+// readAcknowledged notes the number of flushed records that the writers printed when they stopped.
+func (v *volume) readAcknowledged(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, hangLimit)
+	defer cancel()
+	prefix, _, _ := strings.Cut(wire.Acknowledged, "%d")
+	var records int
+	printed := wait.Poll(ctx, 250*time.Millisecond, func() bool {
+		_, rest, _ := strings.Cut(v.primary.log(), fmt.Sprintf(prefix, v.name))
+		number, _, isWhole := strings.Cut(rest, "\n")
+		_, err := fmt.Sscan(number, &records)
+		return isWhole && err == nil
+	})
+	if !printed {
+		return fmt.Errorf("the writers of %s printed no last line", v.name)
+	}
+	v.acknowledged = max(v.acknowledged, records)
+	return nil
 }

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
+	"log"
+	"net"
 	"os"
 	"path/filepath"
 	"sync"
@@ -20,30 +23,39 @@ func agent([]string) error {
 	if err != nil {
 		return err
 	}
+	listener, err := net.Listen("tcp", invitationPort)
+	if err != nil {
+		return err
+	}
+	ctx := context.Background()
+	go func() { log.Fatal("await invitations: ", serveInvitations(ctx, listener)) }()
 	var sending sync.Mutex
-	send := func(r wire.Response) {
+	respond := func(r wire.Response) {
 		sending.Lock()
 		defer sending.Unlock()
 		_ = json.NewEncoder(port).Encode(r) // the next read fails too
 	}
-	send(wire.Response{})
+	respond(wire.Response{})
 	for in := json.NewDecoder(port); ; {
 		var request wire.Request
 		if err := in.Decode(&request); err != nil {
 			return err
 		}
-		go func() { send(answer(request)) }()
+		go func() { respond(answer(ctx, request)) }()
 	}
 }
 
-func answer(request wire.Request) wire.Response {
+func answer(ctx context.Context, request wire.Request) wire.Response {
 	response := wire.Response{ID: request.ID}
 	var err error
-	if request.File != "" {
+	switch {
+	case request.Call != nil:
+		response.Status, err = obey(ctx, *request.Call)
+	case request.File != "":
 		var content []byte
 		content, err = os.ReadFile(request.File)
 		response.Output = string(content)
-	} else {
+	default:
 		response.Output, err = run("sh", "-ec", request.Command)
 	}
 	if err != nil {

@@ -1,5 +1,5 @@
-// Command guest is everything of ours in a machine of the gate: its first process, the agent
-// that obeys the host, the two sides of a mirror, and the load.
+// Command guest is the gate's part of a machine: its first process, the load, and the agent
+// that obeys the host and steers the mirrors in the place of the daemon.
 package main
 
 import (
@@ -14,14 +14,12 @@ import (
 const self = "/usr/bin/guest"
 
 var commands = map[string]func(args []string) error{
-	"agent":   agent,
-	"protect": protect,
-	"primary": primary,
-	"peer":    peer,
-	"write":   write,
-	"count":   count,
-	"hog":     hog,
-	"fill":    fill,
+	"agent":     agent,
+	"protected": protected,
+	"write":     write,
+	"count":     count,
+	"hog":       hog,
+	"fill":      fill,
 }
 
 func main() {

@@ -2,24 +2,52 @@
 package wire
 
 import (
-	"errors"
 	"time"
+
+	"github.com/orch-dev/orch/pkg/mirror"
 )
 
-// Request asks a machine to run a shell command or to read a file. Reading starts no
+// Request asks a machine to run a shell command, to read a file, or to carry out a call. Reading starts no
 // process, so it works when memory is short.
 type Request struct {
 	ID      int
 	Command string
 	File    string
+	Call    *Call
 }
 
 // Response answers the request with the same ID. ID 0 says that the machine has booted.
 type Response struct {
 	ID     int
 	Output string
+	Status mirror.Status
 	Error  string
 }
+
+// Call is a step of the daemon with the machine's copy of a volume.
+type Call struct {
+	Verb             Verb
+	Volume, StateDir string
+	Epoch            uint64
+	SelfFlush        bool
+	Second           string // IP address of the second copy's machine
+}
+
+// Verb says what a Call does.
+type Verb string
+
+// The verbs. The primary's machine gets all but MarkWhole.
+const (
+	Status    Verb = "status"
+	Create    Verb = "create"
+	Mount     Verb = "mount"
+	Invite    Verb = "invite" // starts the second copy's process, and the join
+	MarkWhole Verb = "mark-whole"
+	GoAlone   Verb = "go-alone"
+	Unmount   Verb = "unmount" // waits until the process has ended
+	Clear     Verb = "clear"   // kills the process
+	Remove    Verb = "remove"
+)
 
 // Progress is what one writer has done.
 type Progress struct {
@@ -35,39 +63,17 @@ const (
 	Scattered = "scattered" // writes single blocks at random places and flushes them
 )
 
-// Engine says how the kernel reaches QEMU's block layer.
-type Engine string
-
-// The engines.
-const (
-	FUSE Engine = "fuse" // a loop device on nbdfuse's file
-	NBD  Engine = "nbd"  // the kernel's NBD client
-)
-
-func (e *Engine) String() string { return string(*e) }
-
-// Set makes an Engine a flag.
-func (e *Engine) Set(name string) error {
-	if *e = Engine(name); *e != FUSE && *e != NBD {
-		return errors.New("the engines are nbd and fuse")
-	}
-	return nil
-}
+// Orch is the product's program in a machine.
+const Orch = "/usr/bin/orch"
 
 // VolumeSize is in bytes. XFS needs 300 MB.
 const VolumeSize = 400 << 20
-
-// EmptyVolume is a sparse file with an empty XFS. Every copy starts as this file.
-const EmptyVolume = "/var/empty.xfs"
 
 // BufferedWrite is the size of one write of the buffered writer, in bytes.
 const BufferedWrite = 256 << 10
 
 // Acknowledged is the format of the writers' last line: the volume, and its flushed records.
 const Acknowledged = "acknowledged on %s: %d"
-
-// ErrReply is what a relay logs when the peer has failed a request.
-var ErrReply = errors.New("the peer replied with an error")
 
 // MountPoint returns where a volume's primary mounts it.
 func MountPoint(volume string) string { return "/mnt/" + volume }
