@@ -43,7 +43,10 @@ var startScripts embed.FS
 
 func (a App) dir() string { return filepath.Join("/var/cache/orch-tests/roots", string(a)) }
 
-func (a App) files() fs.FS { return os.DirFS(filepath.Join(a.dir(), "root")) }
+// Root returns the directory with the files of the program's packages.
+func (a App) Root() string { return filepath.Join(a.dir(), "root") }
+
+func (a App) files() fs.FS { return os.DirFS(a.Root()) }
 
 // path returns the image's PATH. The programs' own commands come before Debian's wrappers, which work only
 // in an installation.
