@@ -29,7 +29,7 @@ var systemPaths = []string{"/usr", "/bin", "/sbin", "/lib", "/lib64", "/etc/ld.s
 func runJailed(cmd *exec.Cmd, dir string, writable bool, level priority.Level) error {
 	cmd.Dir = "/"
 	cmd.Env = append(cmd.Env, "PATH=/usr/bin:/bin")
-	cmd.SysProcAttr.Chroot = jailRoot
+	cmd.SysProcAttr.Chroot = "." // see buildJail
 	cmd.SysProcAttr.Cloneflags = unix.CLONE_NEWPID | unix.CLONE_NEWNET
 	return onOwnThread(func() error {
 		if err := buildJail(dir, writable); err != nil {
@@ -55,13 +55,13 @@ func onOwnThread(fn func() error) error {
 	return <-result
 }
 
-// buildJail moves the calling thread to a new mount namespace, and fills jailRoot.
+// buildJail moves the calling thread to a new mount namespace, fills jailRoot, and makes that the working directory.
 func buildJail(dir string, writable bool) error {
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
 		return fmt.Errorf("create a mount namespace: %w", err)
 	}
-	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
-		return fmt.Errorf("make mounts private: %w", err)
+	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, ""); err != nil {
+		return fmt.Errorf("keep new mounts from the machine: %w", err)
 	}
 	if err := unix.Mount("jail", jailRoot, "tmpfs", 0, "size=64k"); err != nil {
 		return fmt.Errorf("mount a tmpfs: %w", err)
@@ -78,7 +78,26 @@ func buildJail(dir string, writable bool) error {
 	if err := errors.Join(bind(os.DevNull, os.DevNull, unix.MS_RDONLY), bind(dir, jailed, flags)); err != nil {
 		return err
 	}
-	return unix.Mount("", jailRoot, "", unix.MS_REMOUNT|unix.MS_RDONLY, "")
+	if err := unix.Mount("", jailRoot, "", unix.MS_REMOUNT|unix.MS_RDONLY, ""); err != nil {
+		return err
+	}
+	if err := unix.Chdir(jailRoot); err != nil {
+		return err
+	}
+	return dropOtherMounts()
+}
+
+// dropOtherMounts leaves only the working directory's mounts in the thread's namespace. A copy of any other mount would
+// keep its file system in use after an unmount, and a mirror cannot change its node until then.
+func dropOtherMounts() error {
+	err := unix.PivotRoot(".", ".")
+	if errors.Is(err, unix.EINVAL) { // the root is an initramfs; the unmounts of shared mounts still arrive
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("change the root: %w", err)
+	}
+	return os.NewSyscallError("unmount the machine's root", unix.Unmount(".", unix.MNT_DETACH))
 }
 
 // bind shows a file or directory at a path of the jail.

@@ -192,6 +192,37 @@ func TestJailShowsOnlyTheTree(t *testing.T) {
 	}
 }
 
+// A mirror changes its node only after its last mount has gone, also during a move of another volume.
+func TestJailHoldsNoOtherMount(t *testing.T) {
+	for name, propagation := range map[string]uintptr{"shared": unix.MS_SHARED, "private": unix.MS_PRIVATE} {
+		t.Run(name, func(t *testing.T) {
+			parent := mounted(t, "tmpfs")
+			other := parent + "/other"
+			must(t, unix.Mount("", parent, "", propagation, ""), os.Mkdir(other, 0o755), unix.Mount("test", other, "tmpfs", 0, "size=1m"))
+			watch, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
+			must(t, err)
+			unmounts := os.NewFile(uintptr(watch), "inotify")
+			defer unmounts.Close()
+			_, err = unix.InotifyAddWatch(watch, other, unix.IN_UNMOUNT)
+			must(t, err)
+
+			output, input, err := os.Pipe()
+			must(t, err, output.SetReadDeadline(time.Now().Add(time.Minute)))
+			defer output.Close()
+			defer input.Close()
+			cmd, dir, ended := command(t.Context(), "sh", "-c", "echo started; sleep 600"), t.TempDir(), make(chan error)
+			cmd.Stdout = input
+			go func() { ended <- runJailed(cmd, dir, false, levelOf(false)) }()
+			t.Cleanup(func() { <-ended })
+			_, err = output.Read(make([]byte, 1))
+			must(t, err, unix.Unmount(other, unix.MNT_DETACH), unmounts.SetReadDeadline(time.Now().Add(20*time.Second)))
+			if _, err := unmounts.Read(make([]byte, 1024)); err != nil {
+				t.Errorf("the file system is still mounted: %v", err)
+			}
+		})
+	}
+}
+
 func TestSuspectsOutsideTheTreeAreIgnored(t *testing.T) {
 	top := t.TempDir()
 	must(t, os.Mkdir(top+"/dir", 0o755), os.WriteFile(top+"/file", nil, 0o600), os.Symlink(top, top+"/dir/link"), os.Chtimes(top+"/file", time.Time{}, time.Unix(1, 0)))
