@@ -28,7 +28,7 @@ for built in dist/*-*/; do
 		for format in deb rpm; do
 			PROGRAM=${built}orch $NFPM package --config packaging/nfpm.yaml --packager "$format" --target dist/
 		done
-		cp -r dist/share packaging/install.sh packaging/uninstall.sh packaging/orch.service packaging/orch.default "dist/$name/"
+		cp -r dist/share packaging/install.sh packaging/uninstall.sh packaging/orch.service packaging/orch.default packaging/needrestart.conf "dist/$name/"
 		;;
 	darwin-*) cp -r dist/share "dist/$name/" ;;
 	esac

@@ -8,6 +8,9 @@ set -eu
 [ "$(id -u)" = 0 ] || { echo "install: needs root" >&2; exit 1; }
 here=$(cd "$(dirname "$0")" && pwd)
 
+# Before the program changes, which makes needrestart restart its services.
+[ ! -d /etc/needrestart ] || install -D -m 0644 "$here/needrestart.conf" /etc/needrestart/conf.d/orch.conf
+
 # By a rename: a program that runs cannot be written to, and one that is started
 # at this moment must be whole.
 install -D -m 0755 "$1" /usr/local/bin/.orch.new

@@ -19,6 +19,7 @@ contents:
   - {src: "${PROGRAM}", dst: /usr/bin/orch, expand: true, file_info: {mode: 0o755}}
   - {src: packaging/orch.service, dst: /usr/lib/systemd/system/orch.service}
   - {src: packaging/orch.default, dst: /etc/default/orch, type: config|noreplace}
+  - {src: packaging/needrestart.conf, dst: /etc/needrestart/conf.d/orch.conf, type: config|noreplace, packager: deb}
   - {src: dist/share/man/man1/*.gz, dst: /usr/share/man/man1/}
   - {src: dist/share/bash-completion/completions/orch, dst: /usr/share/bash-completion/completions/orch}
   - {src: dist/share/zsh/site-functions/_orch, dst: /usr/share/zsh/vendor-completions/_orch, packager: deb}

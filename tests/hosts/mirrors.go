@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	_ "embed"
 	"errors"
 	"fmt"
 	"slices"
@@ -57,6 +58,7 @@ func (t *trial) mirrors(ctx context.Context) error {
 	}{
 		{"each copy has a unit", d.haveUnits},
 		{"a new package restarts no copy and no task", d.reinstall},
+		{"needrestart restarts no copy and no task", d.needrestart},
 		{"the volume survives a restart of the primary's engine", d.onPrimary("systemctl restart docker")},
 		{"the volume survives the kill of the primary's unit", d.onPrimary("systemctl kill -s KILL 'orch-mirror-*'")},
 		{"a reboot of the primary stops the task before the mirror", d.rebootPrimary},
@@ -138,6 +140,29 @@ func (d *diary) reinstall(ctx context.Context) error {
 		return err
 	}
 	return errors.Join(d.settle(ctx), each(d.machines, same))
+}
+
+//go:embed needrestart.sh
+var needrestartScript string
+
+// needrestart follows reinstall, which has replaced the program of the copies' units.
+func (d *diary) needrestart(ctx context.Context) error {
+	same, err := d.remember(ctx, mirrorUnits)
+	if err != nil {
+		return err
+	}
+	err = each([]*machine{d.primary, d.second}, func(m *machine) error {
+		const install = "DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get install -qy --no-install-recommends needrestart"
+		_, err := m.run(ctx, install+" && sh -c "+quoted(needrestartScript))
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	if err := d.settle(ctx); err != nil {
+		return err
+	}
+	return each(d.machines, same)
 }
 
 func (d *diary) rebootPrimary(ctx context.Context) error {

@@ -118,7 +118,7 @@ func TestBuildInClone(t *testing.T) {
 	if f, err := elf.NewFile(bytes.NewReader(program)); err != nil || f.Machine != elf.EM_AARCH64 || !bytes.Contains(program, []byte(commit)) {
 		t.Errorf("the .deb has no program of this commit for Linux on arm64: %v", err)
 	}
-	if modes["usr/lib/systemd/system/orch.service"] == 0 || modes["usr/share/orch/prometheus/orch-rules.yml"] == 0 {
+	if modes["usr/lib/systemd/system/orch.service"] == 0 || modes["usr/share/orch/prometheus/orch-rules.yml"] == 0 || modes["etc/needrestart/conf.d/orch.conf"] == 0 {
 		t.Errorf("the .deb has only %v", modes)
 	}
 	if !bytes.HasPrefix(rpm, []byte("\xed\xab\xee\xdb")) || !bytes.Contains(rpm, []byte("aarch64")) {
@@ -129,7 +129,7 @@ func TestBuildInClone(t *testing.T) {
 		t.Fatal(err)
 	}
 	modes, _ = unpack(t, unzipped)
-	for _, name := range []string{"orch", "install.sh", "share.sh", "orch.service", "orch.default", "grafana/orch.json"} {
+	for _, name := range []string{"orch", "install.sh", "share.sh", "orch.service", "orch.default", "needrestart.conf", "grafana/orch.json"} {
 		if modes["orch/"+name] != 0o644 {
 			t.Errorf("%s has the mode %o in the archive", name, modes["orch/"+name])
 		}
