@@ -79,6 +79,7 @@ type NodeFacts struct {
 	Disks      []DiskUsage   `json:"disks,omitempty"` // with the data of orch and of the Docker Engine
 
 	Programs *ProgramFacts `json:"programs,omitempty"` // nil from a version without backups of volumes
+	Mirrors  *MirrorFacts  `json:"mirrors,omitempty"`  // nil in a cluster without mirrors, and from an older version
 
 	Ephemeral [2]uint16   `json:"ephemeral"`           // the kernel's range of client ports
 	Reserved  [][2]uint16 `json:"reserved,omitempty"`  // ranges that the kernel leaves out of Ephemeral
@@ -103,6 +104,20 @@ type ProgramFacts struct {
 	MirrorLacks string `json:"mirrorLacks,omitempty"`
 	Mirrors     bool   `json:"mirrors,omitempty"`
 }
+
+// MirrorFacts describe a node's means for mirrored volumes.
+type MirrorFacts struct {
+	QEMU [2]int `json:"qemu,omitzero"` // major and minor version; zero: unknown
+	// Unreserved are the volumes whose copy needs free space for each overwrite. FileSystem is the cause: ZFS or Btrfs.
+	Unreserved []string `json:"unreserved,omitempty"`
+	FileSystem string   `json:"fileSystem,omitempty"`
+}
+
+// The values of MirrorFacts.FileSystem.
+const (
+	ZFS   = "ZFS"
+	Btrfs = "btrfs"
+)
 
 // SELinuxFacts describe a node whose engine confines containers with SELinux.
 type SELinuxFacts struct {

@@ -116,6 +116,7 @@ var checks = []struct {
 	{"disk", disk, seeDiskSlow},
 	{"disk", room, seeDiskFull},
 	{"backups", programs, seeBackup},
+	{"mirrors", mirrors, seeBackup},
 	{"reserved ports", reservedPorts, seeOneNode},
 }
 

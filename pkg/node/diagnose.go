@@ -71,6 +71,7 @@ func (m *member) diagnose(ctx context.Context, _ *api.Empty) (_ *api.NodeFacts, 
 	defer engine.Wait()
 	engine.Go(func() { m.tryEngine(ctx, f) })
 	engine.Go(func() { f.Programs = findPrograms(ctx, m.view()) })
+	engine.Go(func() { f.Mirrors = m.mirrorFacts(ctx) })
 	if err := m.network.names.Check(); err != nil {
 		f.Features = append(f.Features, api.Feature{Name: doctor.NameServer, Required: true, Without: err.Error()})
 	}

@@ -46,6 +46,16 @@ func (m *member) settleMirrors() {
 	}
 }
 
+// mirrorFacts returns nil in a cluster without mirrors.
+func (m *member) mirrorFacts(ctx context.Context) *api.MirrorFacts {
+	if view := m.view(); view == nil || len(api.Mirrors.Encoded(view)) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, engineTimeout)
+	defer cancel()
+	return m.mirrorHost().Facts(ctx)
+}
+
 // mirroredEngine starts a task only when its mirrored volumes are mounted.
 type mirroredEngine struct {
 	*docker.Engine
