@@ -62,6 +62,7 @@ package_of() {
 			names="qemu-system-common qemu-img qemu-img"
 		fi
 		;;
+	qemu-img)       names="qemu-utils qemu-img qemu-img" ;;
 	mkfs.btrfs)     names="btrfs-progs btrfs-progs btrfs-progs" ;;
 	debootstrap)    names="debootstrap debootstrap debootstrap" ;;
 	systemd-nspawn) names="systemd-container systemd-container systemd" ;;
@@ -361,7 +362,7 @@ main() {
 	engine) (need_mirrors) || say "going on without mirrored volumes" ;;
 	test)
 		need_mirrors
-		need redis-server ethtool mkfs.ext4 docker-compose chromium mkfs.xfs mkfs.btrfs tcpdump
+		need redis-server ethtool mkfs.ext4 docker-compose chromium mkfs.xfs mkfs.btrfs qemu-img tcpdump
 		need_sshd
 		need_fail2ban
 		need_hook_tools

@@ -59,4 +59,6 @@ const (
 	ProblemReplicaEjected ProblemCode = "replica-ejected"
 	ProblemPathBroken     ProblemCode = "path-broken"
 	ProblemTableFull      ProblemCode = "table-full"
+
+	ProblemMirrorNoImage ProblemCode = "mirror-no-image"
 )

@@ -109,6 +109,9 @@ var ProposeMirrorPath = row("/orch.cluster/ProposeMirror", AccessMember, ByLeade
 // MirrorRoomPath is the procedure that asks a node how much room it has for mirrors. pkg/feature/mirrors has its response.
 var MirrorRoomPath = row("/orch.agent/MirrorRoom", AccessManager, ByNode, Reads)
 
+// FetchImagePath is the procedure that has a node get an image for a failover. pkg/feature/mirrors has its messages.
+var FetchImagePath = row("/orch.agent/FetchImage", AccessManager, ByNode, Writes)
+
 // CallMayRepeat succeeds if there is a leader, and a write with an unknown outcome can be repeated safely.
 var CallMayRepeat = unary[Empty, Empty]("/orch.cluster/MayRepeat", AccessAnyone, ByLeader, Reads)
 

@@ -57,7 +57,7 @@ func New(cfg Config) *Server {
 		Members: &members.Server{Manager: m, Sign: cfg.Sign}, Settings: &settings.Server{Manager: m}, Agents: agents.New(m),
 	}
 	s.Services, s.Attach = &services.Server{Manager: m, Images: s.Images}, &attach.Server{Manager: m, Self: rpc.NewHandlerClient(s)}
-	m.CheckDeploy = s.Services.CheckDeploy
+	m.CheckDeploy, m.ImageSources = s.Services.CheckDeploy, s.Images.SourcesFor
 	s.finish = sync.OnceValue(s.refuseCalls)
 	for _, subject := range []interface{ Serve(*rpc.Mux) }{s.Services, s.Images, s.Resources, s.Attach, s.Observe, s.Members, s.Settings, s.Agents} {
 		subject.Serve(s.mux)

@@ -61,6 +61,7 @@ type Engine struct {
 	standIns  keyed.Mutex // held while openFiles has files in place, by the task
 	pausing   keyed.Mutex // held during a pause, with one key
 	entering  keyed.Mutex // by task: held while a command or a pause begins
+	guarding  keyed.Mutex // by volume: held while it gets a guard, or is removed
 	stopping  sync.Map    // IDs of the tasks that are being stopped
 	ended     endedSet
 	removals  removals

@@ -71,7 +71,7 @@ func (e *Engine) startSandbox(ctx context.Context, t *api.Task) (*container.Stat
 	}
 	found, err := e.create(ctx, t, opts)
 	if cerrdefs.IsNotFound(err) { // the engine lacks the sandbox image
-		if err := e.ensureSandboxImage(ctx); err != nil {
+		if err := e.EnsureSandboxImage(ctx); err != nil {
 			return nil, err
 		}
 		found, err = e.create(ctx, t, opts)

@@ -68,8 +68,8 @@ func executable(arch string, code []byte) ([]byte, error) {
 	return append(head, code...), err
 }
 
-// ensureSandboxImage loads the image unless the engine has it.
-func (e *Engine) ensureSandboxImage(ctx context.Context) error {
+// EnsureSandboxImage loads the image of sandboxes unless the engine has it.
+func (e *Engine) EnsureSandboxImage(ctx context.Context) error {
 	e.loadImage.Lock()
 	defer e.loadImage.Unlock()
 	return loadSandboxImage(ctx, e.Images, e.sandboxImage, runtime.GOARCH)

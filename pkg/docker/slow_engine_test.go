@@ -44,7 +44,7 @@ func TestContainerIsMadeLate(t *testing.T) {
 		close(made)
 	})
 	e := newEngine(t, func(c *Config) { c.Host = host })
-	if err := e.ensureSandboxImage(t.Context()); err != nil {
+	if err := e.EnsureSandboxImage(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	task := newTask("serve")

@@ -49,7 +49,7 @@ func (e *Engine) states(ctx context.Context, labels ...string) (map[api.TaskID]a
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(4)
 	for _, c := range found {
-		if c.Labels[LabelRole] == RoleInit {
+		if c.Labels[LabelRole] == RoleInit || isGuard(c.Labels) {
 			continue
 		}
 		g.Go(func() error {

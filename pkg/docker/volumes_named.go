@@ -79,8 +79,8 @@ func (e *Engine) createSubpaths(ctx context.Context, t *api.Task) error {
 	return nil
 }
 
-// RemoveVolume removes a volume, and the exited containers of this node's tasks that have it. If another container
-// has the volume, it removes nothing and fails with api.CodeConflict. A missing volume is no error.
+// RemoveVolume removes a volume, its guard, and the exited containers of this node's tasks that have it. If another
+// container has the volume, it removes nothing and fails with api.CodeConflict. A missing volume is no error.
 func (e *Engine) RemoveVolume(ctx context.Context, name string) error {
 	op := "remove volume " + name
 	holders, err := e.holders(ctx, []string{name})
@@ -102,6 +102,14 @@ func (e *Engine) RemoveVolume(ctx context.Context, name string) error {
 		if err := e.remove(ctx, h.id); err != nil {
 			return dockerd.Wrap(op, err)
 		}
+	}
+	unlock, err := e.guarding.Lock(ctx, name)
+	if err != nil {
+		return dockerd.Wrap(op, err)
+	}
+	defer unlock()
+	if err := e.removeGuard(ctx, name); err != nil {
+		return dockerd.Wrap(op, err)
 	}
 	_, err = e.cli().VolumeRemove(ctx, e.cfg.volumeName(name), client.VolumeRemoveOptions{})
 	switch {
@@ -138,7 +146,7 @@ func (h holder) hasEnded() bool {
 	return h.state == container.StateExited || h.state == container.StateDead || h.state == container.StateRemoving
 }
 
-// holders returns one entry for each pair of a volume and a container, sorted by their names.
+// holders returns one entry for each pair of a volume and a container, sorted by their names. Guards are left out.
 func (e *Engine) holders(ctx context.Context, names []string) ([]holder, error) {
 	if len(names) == 0 { // an empty filter selects all containers
 		return nil, nil
@@ -151,6 +159,7 @@ func (e *Engine) holders(ctx context.Context, names []string) ([]holder, error) 
 	if err != nil {
 		return nil, err
 	}
+	res.Items = slices.DeleteFunc(res.Items, func(c container.Summary) bool { return isGuard(c.Labels) && e.cfg.owns(c.Labels) })
 	slices.SortFunc(res.Items, func(a, b container.Summary) int { return cmp.Compare(containerName(&a), containerName(&b)) })
 	var found []holder
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {

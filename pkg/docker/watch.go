@@ -43,7 +43,7 @@ func (e *Engine) Watch(ctx context.Context, notify func(api.TaskID)) error {
 			case "destroy":
 				e.outOfMemory.Delete(ev.Actor.ID)
 			}
-			if id := ev.Actor.Attributes[LabelTask]; id != "" {
+			if id := ev.Actor.Attributes[LabelTask]; id != "" && !isGuard(ev.Actor.Attributes) {
 				notify(api.TaskID(id))
 			}
 		case err := <-events.Err:

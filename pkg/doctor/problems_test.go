@@ -47,7 +47,8 @@ volume-filling mirror-down mirror-single mirror-differed
 transfer-stuck backup-failed backup-overdue verify-failed state-not-saved store-not-pruned address-unheld address-held-twice
 address-conflict address-hook-failed no-entrance rules-ignored notify-failed
 database-shared database-unfenced
-replica-ejected path-broken table-full`
+replica-ejected path-broken table-full
+mirror-no-image`
 
 // Each code stays, and is in the table of symptoms on the on-call page.
 func TestCodes(t *testing.T) {

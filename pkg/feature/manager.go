@@ -25,6 +25,9 @@ type Manager struct {
 	Log      *slog.Logger
 	// CheckDeploy asks the nodes about a request as a deploy does, and changes nothing. pkg/control sets it.
 	CheckDeploy func(context.Context, *api.DeployRequest) (warnings []string, err error)
+	// ImageSources tells where a node gets the image of a spec, as for one of its tasks. The sources grant the node
+	// access. Only the leader may call it. pkg/control sets it.
+	ImageSources func(ctx context.Context, to *api.Node, spec *api.TaskSpec, pullFailed bool) *api.ImageSources
 }
 
 // Timestamp returns the time in the form that survives encoding: without a zone and

@@ -33,6 +33,8 @@ func (m *member) listFeatures() feature.List {
 		deployers.New(),
 		volumes.New(volumes.Config{Engine: m.engine, View: m.view, Changed: m.agent.Changed, MirrorIsMounted: m.mirrors.IsMounted, Log: m.log}),
 		mirrors.New(m.mirrors),
+		mirrors.NewImages(mirrors.ImagesConfig{Engine: m.engine, ImagesOf: m.managers.Images}),
+		mirrors.NewGuards(m.mirrors, m.engine.GuardVolumes),
 		backups.New(backups.Config{
 			Hostname: m.Hostname, Engine: m.engine, Peers: m.peers, View: m.view, Log: m.log.With("part", "backups"),
 			RunDir: m.resticDir(), CacheDir: filepath.Join(m.StateDir, "restic-cache"),

@@ -73,6 +73,8 @@ func Problems(c *Cluster) []Problem {
 		switch f.Code {
 		case api.ProblemRehearsal:
 			p.State, p.Serves = "of a restore", true
+		case api.ProblemMirrorNoImage:
+			p.State, p.Serves = "at risk", true
 		case api.ProblemPathBroken:
 			p.State, p.Cause = "loses packets", CauseNetwork
 		case api.ProblemTableFull:

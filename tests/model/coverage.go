@@ -30,6 +30,7 @@ var withoutOperation = map[string]string{
 	api.CallImageCommit.Path:  needsEngine,
 	api.CallImageBuilt.Path:   needsEngine,
 	api.CallClaimImage.Path:   needsEngine,
+	api.FetchImagePath:        "the model's nodes get their images only for tasks",
 }
 
 // drivenProcedures returns the procedures that the operations name.

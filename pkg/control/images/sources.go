@@ -28,21 +28,32 @@ func (s *Server) ImageSources(ctx context.Context, req *api.ImageSourcesRequest)
 	if req.Digest != "" && req.Digest != pin.Digest {
 		return nil, api.Errorf(api.CodeNotFound, "task %s no longer needs image %s", req.Task, atDigest(image, req.Digest))
 	}
-	if req.Digest != "" {
-		key, search := pullKey{atDigest(image, pin.Digest), platformOf(caller)}, &imageSearch{caller: caller, pin: pin, asked: s.Now()}
-		if !req.PullFailed {
-			return s.sourcesBeforePull(ctx, key, search), nil
+	pin.Digest = req.Digest // without it, nodes are asked only for the ID
+	if pin.ID == "" && pin.Digest == "" {
+		return nil, api.Errorf(api.CodeNotFound, "no node had image %s when it was deployed", image)
+	}
+	return s.SourcesFor(ctx, caller, &api.TaskSpec{Image: image, Pin: pin}, req.PullFailed), nil
+}
+
+// SourcesFor returns the nodes from which a node may copy the image of a spec, and has them grant it access.
+// pullFailed is as in api.ImageSourcesRequest.
+func (s *Server) SourcesFor(ctx context.Context, to *api.Node, spec *api.TaskSpec, pullFailed bool) *api.ImageSources {
+	pin := spec.Pin
+	if pin.Digest != "" {
+		key, search := pullKey{atDigest(spec.Image, pin.Digest), platformOf(to)}, &imageSearch{caller: to, pin: pin, asked: s.Now()}
+		if !pullFailed {
+			return s.sourcesBeforePull(ctx, key, search)
 		}
 		if sources := s.sourcesAfterPull(ctx, key, search); len(sources.Nodes) > 0 || pin.ID == "" {
-			return sources, nil
+			return sources
 		}
 	}
 	if pin.ID == "" {
-		return nil, api.Errorf(api.CodeNotFound, "no node had image %s when it was deployed", image)
+		return &api.ImageSources{}
 	}
-	ask := &api.ImageStatusRequest{Image: pin.ID, Ask: api.AskNever, Grant: req.Node}
-	search := &imageSearch{caller: caller, answers: s.askImage(ctx, ask, func(n *api.Node) bool { return n.ID != req.Node })}
-	return sourcesAmong(search.holders(), req.Node), nil
+	ask := &api.ImageStatusRequest{Image: pin.ID, Ask: api.AskNever, Grant: to.ID}
+	search := &imageSearch{caller: to, answers: s.askImage(ctx, ask, func(n *api.Node) bool { return n.ID != to.ID })}
+	return sourcesAmong(search.holders(), to.ID)
 }
 
 // neededImage returns the image that a task's node has to get.

@@ -10,6 +10,8 @@
 //	admit.go                  what a join does with the copy that its node has
 //	report.go, damage.go      the primary's status, the comparison of the copies, and what that finds
 //	tasks.go                  a task waits for its mirrors
+//	images*.go                the second copy's node gets the tasks' images
+//	guards.go                 the engine must not delete a mounted mirror
 //	plain.go                  from a plain volume to a mirror, and back
 //	problems.go               what users see
 package mirrors

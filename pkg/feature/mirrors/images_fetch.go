@@ -1,0 +1,83 @@
+package mirrors
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+// ImageEngine has the images of a node.
+type ImageEngine interface {
+	EnsureSandboxImage(ctx context.Context) error
+	FindImage(ctx context.Context, spec *api.TaskSpec) error
+	EnsureImage(ctx context.Context, spec *api.TaskSpec) error
+	ImportImage(ctx context.Context, id, name string, from api.ImageContent, progress func(done, total int64)) error
+	RecordDigest(ctx context.Context, spec *api.TaskSpec, id string) error
+}
+
+// fetchRequest asks a node whether it has an image. With Pull or From, the node gets a missing one.
+type fetchRequest struct {
+	Image string
+	Pin   api.ImagePin
+	Pull  bool
+	Auth  *api.RegistryAuth // for Pull
+	From  *api.ImageSources
+	// Untagged: the copy gets no name, because the name may belong to a newer image.
+	Untagged bool
+}
+
+type fetchResponse struct {
+	Lacks string // why the node does not have the image; "" if it does
+}
+
+var callFetchImage = api.UnaryCall[fetchRequest, fetchResponse]{Path: api.FetchImagePath}
+
+// fetch answers callFetchImage. It fails only if the engine is away.
+func (cfg ImagesConfig) fetch(ctx context.Context, req *fetchRequest) (*fetchResponse, error) {
+	switch err := cfg.ensure(ctx, req); {
+	case err == nil:
+		return &fetchResponse{}, nil
+	case errors.Is(err, api.ErrRuntimeUnavailable):
+		return nil, api.Errorf(api.CodeUnavailable, "%v", err)
+	default:
+		return &fetchResponse{Lacks: err.Error()}, nil
+	}
+}
+
+func (cfg ImagesConfig) ensure(ctx context.Context, req *fetchRequest) error {
+	if err := cfg.Engine.EnsureSandboxImage(ctx); err != nil {
+		return err
+	}
+	spec := &api.TaskSpec{Image: req.Image, Pin: req.Pin, RegistryAuth: req.Auth}
+	if req.Pull {
+		return cfg.Engine.EnsureImage(ctx, spec)
+	}
+	err := cfg.Engine.FindImage(ctx, spec)
+	if req.From == nil || !errors.Is(err, api.ErrImageNotHere) {
+		return err
+	}
+	for i := range req.From.Nodes {
+		if err = cfg.copyFrom(ctx, req, &req.From.Nodes[i]); err == nil {
+			return nil
+		}
+	}
+	return err
+}
+
+// copyFrom copies an image from another node, as a task's node does.
+func (cfg ImagesConfig) copyFrom(ctx context.Context, req *fetchRequest, from *api.Node) error {
+	id, name := cmp.Or(req.From.ID, req.Pin.ID), req.Image
+	if req.Untagged || id != req.Pin.ID {
+		name = ""
+	}
+	if err := cfg.Engine.ImportImage(ctx, id, name, cfg.ImagesOf(from), func(int64, int64) {}); err != nil {
+		return fmt.Errorf("copy it from %s: %w", from.Hostname, err)
+	}
+	if req.Pin.Digest == "" {
+		return nil
+	}
+	return cfg.Engine.RecordDigest(ctx, &api.TaskSpec{Image: req.Image, Pin: req.Pin}, id)
+}
