@@ -42,8 +42,7 @@ func run(ctx context.Context, out *figures.Report, cuts int) (err error) {
 	if err := programs.Build(ctx, "", "github.com/orch-dev/orch/cmd/orch", filepath.Join(dir, "orch")); err != nil {
 		return err
 	}
-	apps := []images.App{images.PostgreSQL, images.MariaDB, images.WordPress}
-	return stack.WithImages(ctx, apps, func() error { return measure(ctx, out, filepath.Join(dir, "orch"), cuts) })
+	return stack.WithImages(ctx, []images.App{images.PostgreSQL}, func() error { return measure(ctx, out, filepath.Join(dir, "orch"), cuts) })
 }
 
 func measure(ctx context.Context, out *figures.Report, program string, cuts int) error {
@@ -63,14 +62,14 @@ func measure(ctx context.Context, out *figures.Report, program string, cuts int)
 	}
 	if cuts > 0 {
 		var outages figures.Spread
-		err := stack.OnLab(ctx, program, func(ctx context.Context, c *stack.Cluster) (err error) {
+		err := stack.OnOwnEngines(ctx, program, []images.App{images.MariaDB, images.WordPress}, func(ctx context.Context, c *stack.Cluster) (err error) {
 			outages, err = stack.PowerCuts(ctx, c, cuts)
 			return err
 		})
 		if err != nil {
 			return err
 		}
-		table.Add("lost primary: until the blog accepts a comment", figures.Duration(outages.At(0.5))+", longest "+figures.Duration(outages.At(1)), "median at most 20 s")
+		table.Add("lost primary, without a registry: until the blog accepts a comment", figures.Duration(outages.At(0.5))+", longest "+figures.Duration(outages.At(1)), "median at most 10 s")
 	}
 	fmt.Fprint(out, table)
 	for i := range table {

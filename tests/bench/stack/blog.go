@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/tests/bench/figures"
+	"github.com/orch-dev/orch/tests/images"
 )
 
 const (
@@ -88,10 +89,12 @@ func (b *Blog) Check(ctx context.Context) error {
 
 // cut cuts the power of the database's node, right after an upload and a comment.
 func (b *Blog) cut(ctx context.Context, c *Cluster) (outage time.Duration, _ error) {
-	_, _, err := c.Mirrored(ctx, "blog_uploads")
-	primary, second, failed := c.Mirrored(ctx, "blog_db")
-	if err != nil || failed != nil {
-		return 0, errors.Join(err, failed)
+	if _, _, err := c.protected(ctx, "blog_uploads", images.WordPress); err != nil {
+		return 0, err
+	}
+	primary, second, err := c.protected(ctx, "blog_db", images.MariaDB)
+	if err != nil {
+		return 0, err
 	}
 	survivor, _ := c.Find(second)
 	c.entrance.Store(survivor)
@@ -104,6 +107,15 @@ func (b *Blog) cut(ctx context.Context, c *Cluster) (outage time.Duration, _ err
 	}
 	outage = time.Since(start)
 	return outage, c.StartAgain(ctx, primary)
+}
+
+// protected waits until a volume has two current copies, and orch has given the second copy's node a program's image.
+func (c *Cluster) protected(ctx context.Context, volume string, app images.App) (primary, second string, _ error) {
+	primary, second, err := c.Mirrored(ctx, volume)
+	if err != nil {
+		return "", "", err
+	}
+	return primary, second, c.awaitImage(ctx, second, app)
 }
 
 func (b *Blog) install(ctx context.Context) (err error) {

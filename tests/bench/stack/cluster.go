@@ -27,12 +27,19 @@ var Name = fmt.Sprint("bench-stack-", os.Getpid())
 type Cluster struct {
 	*lab.Lab
 	entrance atomic.Pointer[lab.Node] // gets the commands and the clients
+	engines  map[string]*engine       // by node; nil: all nodes share the machine's engine
 }
 
+func imageOf(app images.App) string { return Name + "-" + string(app) }
+
 // OnLab calls measure with a new lab of a program.
-func OnLab(ctx context.Context, program string, measure func(context.Context, *Cluster) error) (err error) {
+func OnLab(ctx context.Context, program string, measure func(context.Context, *Cluster) error) error {
+	return onLab(ctx, lab.Options{Name: Name, Binary: program}, measure)
+}
+
+func onLab(ctx context.Context, options lab.Options, measure func(context.Context, *Cluster) error) (err error) {
 	c := &Cluster{}
-	if c.Lab, err = lab.Up(ctx, lab.Options{Name: Name, Binary: program}); err != nil {
+	if c.Lab, err = lab.Up(ctx, options); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, c.Down(context.Background())) }()
@@ -48,7 +55,7 @@ func WithImages(ctx context.Context, apps []images.App, run func() error) (err e
 	}
 	defer docker.Close()
 	for _, app := range apps {
-		image := Name + "-" + string(app)
+		image := imageOf(app)
 		if err := app.Import(ctx, docker, image); err != nil {
 			return err
 		}
