@@ -26,7 +26,7 @@ LONG_TEST = ORCH_TIER=long $(GO) test -vet=off
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help deps engine go build install uninstall dist generate check markers lint generated portable dependency-rule list-tests list-parts compile-model test test-all test-bpf test-system test-e2e test-timing test-nightly test-release test-windows test-quick test-times test-apps test-tools test-model test-model-faults test-raft test-faults test-data test-elections test-upgrades test-disk test-kernel test-kernels test-mirror-gate test-mirror-faults test-mirror-cluster test-mirror-cases test-absences test-engines test-restics test-hosts test-story test-files test-long test-race fuzz bench demo clean-lab clean
+.PHONY: help deps engine go build install uninstall dist generate check markers lint generated portable dependency-rule list-tests list-parts compile-model test test-all test-bpf test-system test-e2e test-timing test-nightly test-release test-windows test-quick test-times test-apps test-tools test-model test-model-faults test-raft test-faults test-data test-elections test-upgrades test-disk test-kernel test-kernels test-mirror-gate test-mirror-faults test-mirror-mistakes test-mirror-cluster test-mirror-cases test-absences test-engines test-restics test-hosts test-story test-files test-long test-race fuzz bench demo clean-lab clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -166,6 +166,9 @@ test-mirror-gate: go ## the processes of mirrors under systemd, in emulated mach
 MIRROR_ROUNDS ?= 1-100
 test-mirror-faults: deps ## MIRROR_ROUNDS (1-100) of ten power cuts, cut links, killed processes and disk errors under a mirrored volume with databases (root)
 	ORCH_MIRROR_FAULTS=$(MIRROR_ROUNDS) $(LONG_TEST) ./tests/mirrors/faults -run '^TestRandomFaults$$' -parallel 2 -count=1 -timeout 24h -v $(TEST_FLAGS)
+
+test-mirror-mistakes: deps ## whether the faults of mirrors catch each of the mistakes in tests/mirrors/faults/testdata (root)
+	ORCH_DELIBERATE=1 $(LONG_TEST) ./tests/mirrors/faults -run '^TestPlantedMistakes$$' -count=1 -timeout 1h -v $(TEST_FLAGS)
 
 ENGINES = TestEveryEngine|TestNewestSwarm
 test-engines: deps build ## pkg/docker, image copies and the demo on Docker Engines 20.10 to 29, with both image stores; orch migrate and the Swarm judge on 29 (root)

@@ -21,14 +21,21 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/lab"
+	"github.com/orch-dev/orch/pkg/mirror"
+	"github.com/orch-dev/orch/tests/released"
 )
 
-// newMirrorCase returns the manager n1, which is drained, and some workers. So the loss of copies costs no quorum.
-func newMirrorCase(t *testing.T, options lab.Options) *mirrored {
+func needMirrorCases(t *testing.T) {
 	t.Helper()
 	if os.Getenv("ORCH_MIRROR_CASES") == "" {
 		t.Skip("run `make test-mirror-cases`")
 	}
+}
+
+// newMirrorCase returns the manager n1, which is drained, and some workers. So the loss of copies costs no quorum.
+func newMirrorCase(t *testing.T, options lab.Options) *mirrored {
+	t.Helper()
+	needMirrorCases(t)
 	options.Managers = 1
 	m := newMirrored(t, options)
 	m.run(t, "n1", "node", "drain", "n1")
@@ -91,12 +98,74 @@ func TestMirrorUpgrade(t *testing.T) {
 		t.Errorf("the mirror has changed from %+v to %+v", before, after)
 	}
 
-	third := m.names("n1", primary, second)[0]
-	m.run(t, "n1", "node", "drain", second)
-	m.awaitSides(t, primary, third)
-	m.replicates(t, primary, third)
-	m.writes(t)
+	m.rejoins(t, primary, second)
 	m.stillHas(t, task)
+}
+
+// rejoins cuts the power of the second copy's node, and checks the mirror after its return.
+func (m *mirrored) rejoins(t *testing.T, primary, second string) {
+	t.Helper()
+	m.kill(t, second)
+	m.writes(t)
+	m.start(t, second)
+	m.awaitSides(t, primary, second)
+	m.replicates(t, primary, second)
+	m.writes(t)
+}
+
+// The mirrors of version 0.4 go on through an upgrade. Processes of both versions fill each other's copies.
+func TestMirrorFromVersion04(t *testing.T) {
+	needMirrorCases(t)
+	needMirrors(t)
+	program := filepath.Join(t.TempDir(), "orch")
+	buildReleased(t, released.Version04, program)
+	options := lab.Options{Nodes: 3, Binary: program, Lease: time.Minute}
+	install := makeUpgradable(t, &options)
+	m := newMirrorCase(t, options)
+	m.deployWithNote(t)
+	first, second := m.sides(t)
+	task := m.server(t)
+	upgrade := func(node string) {
+		t.Helper()
+		install(node, orchProgram)
+		m.stopAndStart(t, node, thisVersion)
+		m.writes(t)
+	}
+	switchTo := func(primary, second string) {
+		t.Helper()
+		before := m.count(t).Done
+		m.run(t, "n1", "volume", "move", "--yes", firstVolume, "--node", primary)
+		m.goesOn(t, before)
+		m.awaitSides(t, primary, second)
+		m.replicates(t, primary, second)
+	}
+
+	upgrade("n1")
+	upgrade(second)
+	m.replicates(t, first, second)
+	m.rejoins(t, first, second) // an old primary fills a new second
+	m.stillHas(t, task)
+	switchTo(second, first) // a new primary fills an old second
+	switchTo(first, second)
+
+	task = m.server(t)
+	upgrade(first)
+	m.rejoins(t, first, second) // a new daemon steers the old process
+	m.stillHas(t, task)
+	m.env = append(m.env, "SIZE=400m")
+	says(t, m.deploys(t), []string{"its tasks restart"}) // that process cannot grow
+	m.isReplaced(t, task)
+	m.awaitSides(t, first, second)
+	switchTo(second, first)
+	tokens := func(node string) mirror.Tokens {
+		return (&mirror.Host{StateDir: m.images(node)}).Volume(firstVolume).Tokens()
+	}
+	await(t, patience, "the copies share a token", func() error {
+		if a, b := tokens(first), tokens(second); !a.Match(b) {
+			return fmt.Errorf("they have %+v and %+v", a, b)
+		}
+		return nil
+	})
 }
 
 // replicates checks that the second copy's image has a write when that returns.

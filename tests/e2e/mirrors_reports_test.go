@@ -34,7 +34,7 @@ type watchedMirror struct {
 
 // A mirror's problems show wherever an operator looks, and end by themselves.
 func TestMirrorReports(t *testing.T) {
-	w := &watchedMirror{mirrored: newMirrorCase(t, lab.Options{Nodes: 4, Lease: time.Minute}), box: &mailbox{}}
+	w := &watchedMirror{mirrored: newMirrorCase(t, lab.Options{Nodes: 3, Lease: time.Minute}), box: &mailbox{}}
 	w.deploys(t)
 	primary, second := w.sides(t)
 	w.run(t, "n1", "notify", "add", "team", "http://"+w.serve(t, lab.OutsideAddr.String()+":0", w.box.ServeHTTP)+"/team/"+hookSecret, "--after", "1s")
@@ -48,10 +48,9 @@ func TestMirrorReports(t *testing.T) {
 	t.Run("filling", w.testFilling)
 }
 
-// The second copy goes to a node whose link is so slow that the resync lasts minutes.
+// The second copy is lost, and its node's link is so slow that the new fill lasts minutes.
 func (w *watchedMirror) testResync(t *testing.T) {
 	primary, second := w.sides(t)
-	third := w.names("n1", primary, second)[0]
 	large, err := os.Create(filepath.Join(w.path(t, primary, firstVolume), "large"))
 	mustDo(t, err)
 	_, err = io.CopyBuffer(struct{ io.Writer }{large}, io.LimitReader(cryptorand.Reader, 150<<20), make([]byte, 4<<20))
@@ -61,11 +60,11 @@ func (w *watchedMirror) testResync(t *testing.T) {
 			t.Fatalf("tc qdisc %s: %v: %s", args, err, out)
 		}
 	}
-	shape("add dev " + third + " root tbf rate 8mbit burst 128k latency 100ms")
-	w.run(t, "n1", "node", "drain", second)
+	shape("add dev " + second + " root tbf rate 8mbit burst 128k latency 100ms")
+	mustDo(t, os.RemoveAll(filepath.Join(w.images(second), firstVolume)))
 
 	const someway = `[1-9]\d?%`
-	single := "its only current copy is on " + primary + ": the second is being filled on " + third
+	single := "its only current copy is on " + primary + ": the second is being filled on " + second
 	w.shows(t, firstVolume+`.*`+single+` \(`+someway+`\)`, "why", "top", "/")
 	w.shows(t, firstVolume+`.*second copy, `+someway+` filled`, "volume ls", "/volumes")
 	w.measures(t, api.ProblemMirrorSingle, func(value func(string) float64) bool {
@@ -74,8 +73,8 @@ func (w *watchedMirror) testResync(t *testing.T) {
 	w.notifies(t, news.Broken, api.ProblemMirrorSingle, single)
 	w.alerts(t, "OrchMirrorSingleCopy: The mirrored volume "+firstVolume+" has only one current copy")
 
-	shape("delete dev " + third + " root")
-	w.awaitSides(t, primary, third)
+	shape("delete dev " + second + " root")
+	w.awaitSides(t, primary, second)
 	w.measures(t, "", func(value func(string) float64) bool {
 		return value("current_copies") == 2 && value("filled_ratio") == 1
 	})

@@ -119,11 +119,9 @@ func (m *mirrored) testLostPrimary(t *testing.T) {
 	generation, before := m.copies(t, firstVolume)[primary].Generation, m.count(t).Done
 	m.kill(t, primary)
 	m.goesOn(t, before)
-	if now, third := m.sides(t); now != second || third == primary {
-		t.Errorf("without %s, the copies are on %s and %s; the second copy was on %s", primary, now, third, second)
-	}
+	m.explains(t, primary+" is down, and keeps the second copy until")
 	m.start(t, primary)
-	m.awaitNothing(t, primary, firstVolume)
+	m.awaitSides(t, second, primary)
 	await(t, patience, "two copies of the same generation are listed", func() error {
 		if now := m.copies(t, firstVolume); now[second].Generation != generation || len(now) != 2 {
 			return fmt.Errorf("the copies are %+v, and the generation was %d", now, generation)
@@ -144,18 +142,14 @@ func (m *mirrored) awaitNothing(t *testing.T, node, volume string) {
 }
 
 func (m *mirrored) testLostSecond(t *testing.T) {
-	_, second := m.sides(t)
+	primary, second := m.sides(t)
 	task := m.server(t)
 	m.kill(t, second)
 	m.writes(t)
-	await(t, patience, "the second copies are on the third node", func() error {
-		if _, now := m.sides(t); now == second {
-			return fmt.Errorf("they are on %s", now)
-		}
-		return nil
-	})
-	m.stillHas(t, task)
+	m.explains(t, second+" is down, and keeps the second copy until")
 	m.start(t, second)
+	m.awaitSides(t, primary, second)
+	m.stillHas(t, task)
 }
 
 // The link needs no daemon, and a second copy stays current while its node counts as down.
@@ -205,25 +199,24 @@ func (m *mirrored) testDrainAndMove(t *testing.T) {
 	}
 	m.run(t, "n1", "node", "drain", primary)
 	m.goesOn(t, before)
-	if now, third := m.sides(t); now != second || third == primary {
-		t.Errorf("after the drain of %s, the copies are on %s and %s", primary, now, third)
-	}
+	m.awaitSides(t, second, primary)
 	m.run(t, "n1", "node", "activate", primary)
 
+	third := m.names(primary, second)[0]
 	before = m.count(t).Done
-	m.run(t, "n1", "volume", "move", "--yes", firstVolume, "--node", primary)
+	m.run(t, "n1", "volume", "move", "--yes", firstVolume, "--node", third)
 	m.goesOn(t, before)
-	if now, _ := m.sides(t); now != primary {
-		t.Errorf("after the move to %s, the primary is %s", primary, now)
-	}
+	m.awaitSides(t, third, second)
+	m.awaitNothing(t, primary, firstVolume)
 }
 
 func (m *mirrored) testGrowth(t *testing.T) {
-	before := m.count(t).Done
+	task := m.server(t)
 	m.env = append(m.env, "SIZE=500m")
 	m.deploys(t)
-	m.goesOn(t, before)
 	primary, second := m.sides(t)
+	m.writes(t)
+	m.stillHas(t, task)
 	var system unix.Statfs_t
 	mustDo(t, unix.Statfs(m.path(t, primary, firstVolume), &system))
 	image, err := os.Stat(filepath.Join(m.images(second), firstVolume, "disk.img"))

@@ -165,6 +165,13 @@ func newReleased(t *testing.T, commit string, nodes int) (c *cluster, install fu
 // newUpgradable starts a lab. install gives a node another program, which runs from the node's next start.
 func newUpgradable(t *testing.T, options lab.Options) (c *cluster, install func(node, program string)) {
 	t.Helper()
+	install = makeUpgradable(t, &options)
+	return newCluster(t, options), install
+}
+
+// makeUpgradable gives each node a program file of its own, which install replaces.
+func makeUpgradable(t *testing.T, options *lab.Options) (install func(node, program string)) {
+	t.Helper()
 	dir := t.TempDir()
 	install = func(node, program string) {
 		path := filepath.Join(dir, node, "orch")
@@ -184,7 +191,7 @@ func newUpgradable(t *testing.T, options lab.Options) (c *cluster, install func(
 		}
 		install(node, options.Binary)
 	}
-	return newCluster(t, options), install
+	return install
 }
 
 // buildReleased builds the released program from the repository's history.

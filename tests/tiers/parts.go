@@ -51,6 +51,7 @@ func nightly(draw int, s share) []part {
 			{"follow", "test-long LONG=TestFollow"},
 			{"elections", "test-elections"},
 			{"mirror-cases", "test-mirror-cases"},
+			{"mirror-mistakes", "test-mirror-mistakes"},
 			{"absences", "test-absences"},
 			{"upgrades", "test-upgrades"},
 			{"race-1", "test-race SHARD=1/2"},

@@ -3,6 +3,7 @@ package mirrors
 import (
 	"cmp"
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -36,7 +37,7 @@ func (c *localCopy) report(ctx context.Context, m *api.Mirror, process mirror.St
 	p.failures = 0
 	old := volume.StatusOf(c.View(), m)
 	next := withFindings(withProgress(old, process), m, process.Findings)
-	next.Obstacle, next.Hangs, next.MustRemount = obstacle, process.Hangs, !process.Marks && onlyGrows(m)
+	next.Obstacle, next.Hangs, next.MustRemount = obstacle, process.Hangs, c.reportsRemount(m, process)
 	if p.overtaken.At.After(next.Damage.Overtaken.At) {
 		next.Damage.Overtaken = p.overtaken
 	}
@@ -121,4 +122,10 @@ func (c *localCopy) compareWithSecond(ctx context.Context, m *api.Mirror) (equal
 	stop := context.AfterFunc(ctx, func() { conn.Close() })
 	defer stop()
 	return c.Compare(ctx, conn)
+}
+
+// reportsRemount returns MirrorStatus.MustRemount. An older leader drops that field, and would get the report again and again.
+func (c *localCopy) reportsRemount(m *api.Mirror, process mirror.Status) bool {
+	isOlder := func(n *api.Node) bool { return !n.Info.Has(api.FeatureMirrorMarks) }
+	return !process.Marks && (onlyGrows(m) || !slices.ContainsFunc(c.View().Managers(), isOlder))
 }

@@ -159,9 +159,7 @@ func (m *commits) lostSecond(ctx context.Context, c *stack.Cluster) error {
 			return err
 		}
 		_, longest, err := m.load(ctx, func() error {
-			err := c.Kill(ctx, second)
-			_, _, failed := c.Mirrored(ctx, measuredVolume, second)
-			return errors.Join(err, failed)
+			return errors.Join(c.Kill(ctx, second), awaitSingle(ctx, c))
 		})
 		if m.longestWait = max(m.longestWait, longest); err != nil {
 			return err
@@ -173,7 +171,17 @@ func (m *commits) lostSecond(ctx context.Context, c *stack.Cluster) error {
 	return nil
 }
 
-// resync drains the second copy's node, which has the third node filled.
+// awaitSingle waits until the second copy is no longer current.
+func awaitSingle(ctx context.Context, c *stack.Cluster) error {
+	return stack.Await(ctx, "the second copy is stale", func() error {
+		if nodes, err := c.Copies(ctx, measuredVolume); err != nil || nodes[api.CopyMirror] != "" {
+			return errors.Join(err, fmt.Errorf("the copies are %v", nodes))
+		}
+		return nil
+	})
+}
+
+// resync deletes the second copy, which is then filled from nothing.
 func (m *commits) resync(ctx context.Context, c *stack.Cluster) error {
 	err := execute(ctx, m.databases[selfFlush], "CREATE UNLOGGED TABLE ballast AS SELECT repeat(md5(n::text), 30) FROM generate_series(1, 600000) n", "CHECKPOINT")
 	_, second, failed := c.Mirrored(ctx, measuredVolume)
@@ -181,21 +189,17 @@ func (m *commits) resync(ctx context.Context, c *stack.Cluster) error {
 		return errors.Join(err, failed)
 	}
 	usual, _, err := m.load(ctx, func() error { wait.Sleep(ctx, 10*time.Second); return nil })
-	if err := errors.Join(err, c.Run(ctx, "node", "drain", "--detach", second)); err != nil {
+	node, _ := c.Find(second)
+	if err := errors.Join(err, os.RemoveAll(filepath.Join(node.StateDir, "mirrors", measuredVolume))); err != nil {
 		return err
 	}
-	err = stack.Await(ctx, "the resync begins", func() error {
-		if nodes, err := c.Copies(ctx, measuredVolume); nodes[api.CopyJoining] == "" {
-			return errors.Join(err, fmt.Errorf("the copies are %v", nodes))
-		}
-		return nil
-	})
+	err = awaitSingle(ctx, c)
 	bytes, failed := written(filepath.Join(c.Node(1).StateDir, "mirrors", measuredVolume, "disk.img"))
 	if err != nil || failed != nil {
 		return errors.Join(err, failed)
 	}
 	start := time.Now()
-	during, _, err := m.load(ctx, func() error { _, _, err := c.Mirrored(ctx, measuredVolume, second); return err })
+	during, _, err := m.load(ctx, func() error { _, _, err := c.Mirrored(ctx, measuredVolume); return err })
 	m.resyncShare, m.resyncSpeed = during/usual, float64(bytes)/time.Since(start).Seconds()
 	return err
 }

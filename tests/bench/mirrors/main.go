@@ -57,7 +57,7 @@ func measure(ctx context.Context, out *figures.Report, program string, cuts int)
 		{"with `flush: self`", extra(selfFlush), "at most +2 ms"},
 		{"with the default mount", extra(alwaysFlush), ""},
 		{"with PostgreSQL's synchronous standby", extra(standby), ""},
-		{"commits during a resync", fmt.Sprintf("%.0f %% of the usual rate, at %.0f MB/s", 100*c.resyncShare, c.resyncSpeed/1e6), "a third, at 30 MB/s"},
+		{"commits during a fill from nothing", fmt.Sprintf("%.0f %% of the usual rate, at %.0f MB/s", 100*c.resyncShare, c.resyncSpeed/1e6), "a third, at 30 MB/s"},
 		{"lost second copy: longest commit", figures.Duration(c.longestWait), "at most 8 s"},
 	}
 	if cuts > 0 {

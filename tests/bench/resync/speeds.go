@@ -62,7 +62,8 @@ func reportSpeeds(ctx context.Context, out *figures.Report, dir string, rounds i
 		blocks.Add(w.name+", "+w.unit, rate(selfFlush), rate(releasedSelf), s.ratio(w.name, selfFlush, releasedSelf), w.target)
 	}
 	method := fmt.Sprintf("Medians of %d interleaved rounds; both copies on one disk, and linked over loopback", rounds)
-	out.Block("speeds", method, printWithTargets(out, files), printWithTargets(out, blocks))
+	out.Block("flush", method, printWithTargets(out, files))
+	out.Block("speeds", method, printWithTargets(out, blocks))
 	return nil
 }
 

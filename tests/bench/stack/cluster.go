@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -109,12 +108,12 @@ func (c *Cluster) Copies(ctx context.Context, volume string) (map[api.CopyState]
 	return nodes, nil
 }
 
-// Mirrored waits until a volume has two current copies, both on other nodes than those of without.
-func (c *Cluster) Mirrored(ctx context.Context, volume string, without ...string) (primary, second string, _ error) {
+// Mirrored waits until a volume has two current copies.
+func (c *Cluster) Mirrored(ctx context.Context, volume string) (primary, second string, _ error) {
 	err := Await(ctx, volume+" has two current copies", func() error {
 		nodes, err := c.Copies(ctx, volume)
 		primary, second = nodes[api.CopyCurrent], nodes[api.CopyMirror]
-		if primary == "" || second == "" || slices.Contains(without, primary) || slices.Contains(without, second) {
+		if primary == "" || second == "" {
 			return errors.Join(err, fmt.Errorf("it has %v", nodes))
 		}
 		return nil
