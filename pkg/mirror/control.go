@@ -69,7 +69,7 @@ type Status struct {
 	Refusal     string
 
 	// A process of version 0.4 has none of the following.
-	Marks     bool  `json:",omitempty"` // the process knows Resync and Grow
+	Marks     bool  `json:",omitempty"` // the process knows Resync, Grow and Probe
 	Size      int64 `json:",omitempty"` // of the image, as far as the process knows
 	Hangs     bool  `json:",omitempty"` // its own disk finishes no request
 	Comparing bool  `json:",omitempty"`
@@ -82,6 +82,7 @@ type JoinStatus struct {
 	WasFilled bool   // before it broke
 	Filled    int    // percent
 
+	Probed         bool  `json:",omitempty"` // see Volume.Probe
 	OwnFailure     bool  `json:",omitempty"` // it has broken because the primary could not read its copy
 	Sent           int64 `json:",omitempty"` // bytes of the image, by a Resync
 	ComparesItself bool  `json:",omitempty"` // the link takes BeginComparison, and needs no Compare
@@ -96,7 +97,7 @@ const (
 	Leg    Purpose = "leg"    // carries the writes
 )
 
-// request has at most one of Alone, Link, Stop, Grow and Compare. A link's socket comes with it.
+// request has at most one of Alone, Link, Stop, Grow, Probe and Compare. A link's socket comes with it.
 type request struct {
 	Epoch   uint64
 	Alone   bool
@@ -104,11 +105,12 @@ type request struct {
 	Key     []byte
 	Stop    bool
 	Grow    bool `json:",omitempty"`
+	Probe   bool `json:",omitempty"`
 	Compare bool `json:",omitempty"`
 }
 
 func (r *request) onlyAsks() bool {
-	return r.Link == "" && !slices.Contains([]bool{r.Alone, r.Stop, r.Grow, r.Compare}, true)
+	return r.Link == "" && !slices.Contains([]bool{r.Alone, r.Stop, r.Grow, r.Probe, r.Compare}, true)
 }
 
 // ErrNoProcess means that the volume has no process, or one that has not answered for a minute.
@@ -139,6 +141,12 @@ func (v *Volume) Stop() error {
 // Grow has a primary that is alone follow its image to a larger size. It is Starting until then.
 func (v *Volume) Grow() error {
 	_, err := v.call(request{Grow: true}, nil)
+	return err
+}
+
+// Probe has the primary read its marked regions, once in an epoch. It is Probed as soon as a join could read them all.
+func (v *Volume) Probe() error {
+	_, err := v.call(request{Probe: true}, nil)
 	return err
 }
 
@@ -212,7 +220,7 @@ func (v *Volume) Start(ctx context.Context, cfg Config) error {
 	defer cancel()
 	go func() {
 		failed := cmd.Wait() != nil
-		if failed || !v.host.Systemd { // systemd-run ends as soon as the unit has started
+		if failed || v.host.UnitProgram == "" { // systemd-run ends as soon as the unit has started
 			cancel()
 		}
 	}()
@@ -273,7 +281,8 @@ func (v *Volume) prepareRunDir(cfg Config) error {
 // command returns the command that starts the process, in a session or a unit of its own.
 func (v *Volume) command(epoch uint64) *exec.Cmd {
 	args := append(slices.Clone(v.host.Command), v.run)
-	if v.host.Systemd {
+	if v.host.UnitProgram != "" {
+		args[0] = v.host.UnitProgram
 		args = append([]string{"systemd-run", "--quiet", "--collect", "--unit", fmt.Sprintf("orch-mirror-%s-%d", filepath.Base(v.run), epoch),
 			"--description", "orch: mirrored volume " + v.Name, "--setenv", "PATH=" + os.Getenv("PATH"), "--property", "KillMode=mixed",
 			"--property", "After=network-online.target", "--property", "Before=docker.service orch.service", "--property", "RequiresMountsFor=" + v.dir,

@@ -27,8 +27,9 @@ type Host struct {
 	StateDir, RunDir string
 	// Command calls Run with its last argument, which is added here.
 	Command []string
-	// Systemd: each process gets a unit, which a shutdown stops after the tasks and before the network.
-	Systemd bool
+	// UnitProgram is the path of Command's program for systemd. If it is set, each lasting process gets a unit, which a
+	// shutdown stops after the tasks and before the network. The file may have another version than the daemon.
+	UnitProgram string
 	Patience
 }
 

@@ -78,7 +78,7 @@ func (v *Volume) SetNote(note api.MirrorCopy) error {
 		return err
 	})
 	if err == nil && note.Whole && v.Size() > 0 {
-		_ = os.Remove(v.previous()) // it only takes room
+		_ = v.DropPrevious() // it only takes room
 	}
 	return err
 }

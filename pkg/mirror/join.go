@@ -97,7 +97,7 @@ func (j *join) resync() error {
 		return err
 	}
 	copies := &pair{
-		ctx: j.ctx, fail: j.fail, size: j.marker.imageSize(), disk: j.disk, marks: j.marks, marker: j.marker, quorum: j.quorum,
+		ctx: j.ctx, fail: j.fail, epoch: j.epoch, size: j.marker.imageSize(), disk: j.disk, marks: j.marks, marker: j.marker, quorum: j.quorum,
 		findings: &j.findings, peer: newPeer(j.other), buffer: buffer,
 	}
 	context.AfterFunc(j.ctx, copies.close)

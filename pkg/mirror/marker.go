@@ -31,16 +31,16 @@ func newMarker(m *marks, size int64) *marker {
 
 // lockWhen takes the lock as soon as ready holds with it. After an error, the lock is not taken.
 func (m *marker) lockWhen(ctx context.Context, ready func() bool) error {
-	m.mu.Lock()
-	for !ready() {
-		changed := m.changed.Changed()
-		m.mu.Unlock()
-		select {
-		case <-changed:
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
+	tryLock := func() bool {
 		m.mu.Lock()
+		if ready() {
+			return true
+		}
+		m.mu.Unlock()
+		return false
+	}
+	if !tryLock() && !wait.Until(ctx, m.changed.Changed, tryLock) {
+		return context.Cause(ctx)
 	}
 	return nil
 }
@@ -76,6 +76,15 @@ func (m *marker) mark(s regionRange) error {
 	}
 	m.recent.addRange(s)
 	return diskFault(m.marks.mark(s))
+}
+
+// markDamaged marks a region in which the copies differ without a write.
+func (m *marker) markDamaged(r region) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	err := m.mark(regionRange{r, r})
+	delete(m.touched, r)
+	return err
 }
 
 // isOlderThanMark reports whether the block at an offset is known to be unchanged since its region got its mark.

@@ -15,6 +15,7 @@ import (
 type pair struct {
 	ctx      context.Context // ends with the link
 	fail     func(error)     // ends the link
+	epoch    uint64
 	size     int64
 	disk     disk
 	marks    *marks
@@ -115,7 +116,7 @@ func (p *pair) finishJoin(second Tokens) error {
 
 // renew gives both copies a new token. If it is cut short, the primary has both the new one and previous.
 func (p *pair) renew(kind callKind, previous Token, second Tokens) error {
-	next := p.marks.tokens.next(second)
+	next := p.marks.tokens.next(second, p.epoch)
 	if err := p.marks.setTokens(Tokens{Held: previous, Offered: next}); err != nil {
 		return diskFault(err)
 	}
@@ -200,6 +201,9 @@ func (p *pair) equaliseHeld(r region, kind scanKind) (result equalised, _ error)
 	if kind == comparing {
 		patch.Save, patch.Flush = differ, true
 		p.findings.differed(r, differ)
+		if err := p.marker.markDamaged(r); err != nil { // if the patch fails, so does the next join
+			return result, err
+		}
 	}
 	if _, err := p.peer.call(patch, p.buffer); err != nil {
 		return result, err

@@ -15,6 +15,15 @@ const previousName = "previous.img"
 
 func (v *Volume) previous() string { return filepath.Join(v.dir, previousName) }
 
+// HasPrevious reports whether the copy has a previous image.
+func (v *Volume) HasPrevious() bool {
+	_, err := os.Stat(v.previous())
+	return !errors.Is(err, fs.ErrNotExist)
+}
+
+// DropPrevious deletes the previous image, if there is one.
+func (v *Volume) DropPrevious() error { return os.RemoveAll(v.previous()) }
+
 // KeepAside makes a whole image the previous one. The copy then has no image, until the next Reserve.
 func (v *Volume) KeepAside() error {
 	if err := v.dropMarks(); err != nil {
@@ -29,7 +38,7 @@ func (v *Volume) KeepAside() error {
 // FallBack gives up an incomplete image for the previous one. It does nothing if there is none, or the image is whole.
 // The copy's process must have ended. The note keeps its epoch, so the copy is only good for Retire afterwards.
 func (v *Volume) FallBack() error {
-	if _, err := os.Stat(v.previous()); errors.Is(err, fs.ErrNotExist) {
+	if !v.HasPrevious() {
 		return nil
 	}
 	note, err := v.Note()

@@ -39,6 +39,7 @@ type primary struct {
 
 	// process.mu guards these.
 	endJoin    context.CancelCauseFunc // nil: the epoch has no join
+	endProbe   context.CancelFunc      // nil: the epoch has no probe
 	current    *pair                   // nil unless the state is Mirrored, by a Resync
 	stateSince time.Time
 }
@@ -164,6 +165,8 @@ func (p *primary) handle(req *request, socket net.Conn) error {
 	case req.Grow:
 		p.setState(Starting)
 		p.grows <- struct{}{}
+	case req.Probe:
+		p.beginProbe()
 	case req.Compare:
 		return p.beginComparison()
 	default:
@@ -180,10 +183,13 @@ func (p *primary) goAlone(epoch uint64) {
 	if p.endJoin != nil {
 		p.endJoin(nil)
 	}
+	if p.endProbe != nil {
+		p.endProbe()
+	}
 	for _, l := range p.links {
 		l.Close()
 	}
-	p.links, p.endJoin, p.current = map[Purpose]*link{}, nil, nil
+	p.links, p.endJoin, p.endProbe, p.current = map[Purpose]*link{}, nil, nil, nil
 	p.status.Epoch, p.status.JoinStatus = epoch, JoinStatus{}
 	p.setState(Alone)
 	p.relay.toSink(p.life)

@@ -56,8 +56,8 @@ func (p *process) serveLink(life context.Context, purpose Purpose, l *link) {
 	case Leg:
 		l.serve(life, "copy")
 		p.end(nil)
-	case Fill: // an older primary marks nothing
-		if err := p.marks.setTokens(p.marks.tokens.givenUp()); err != nil {
+	case Fill: // an older primary marks nothing, and the old count would not tell the copy's age
+		if err := p.marks.setTokens(Tokens{}); err != nil {
 			p.end(diskFault(err))
 			return
 		}
@@ -83,6 +83,7 @@ func (s *second) serve() {
 		return
 	}
 	defer func() { _ = unix.Munmap(s.buffer) }()
+	defer setScanning(false)
 	for {
 		var c call
 		if s.decoder.Decode(&c) != nil {

@@ -5,7 +5,8 @@ import "math/rand/v2"
 // Token names a state of two copies: copies that share a token are equal outside the regions that either has marked.
 // A pair renews its token every few seconds while it is written to. So a disk that returns to a snapshot shares none.
 type Token struct {
-	Count uint64 `json:"count,omitempty"` // of the renewals
+	// Count grows with each renewal. Its upper half is at least the join's epoch, so lost marks do not set it back.
+	Count uint64 `json:"count,omitempty"`
 	// Random is 0 in a token that was given up. Its count still tells the copy's age.
 	Random uint64 `json:"random,omitempty"`
 }
@@ -40,9 +41,9 @@ func (t Tokens) Behind(other Tokens) bool {
 
 func (t Tokens) count() uint64 { return max(t.Held.Count, t.Offered.Count) }
 
-// next returns a new token for this copy and another.
-func (t Tokens) next(other Tokens) Token {
-	return Token{Count: max(t.count(), other.count()) + 1, Random: rand.Uint64() | 1}
+// next returns a new token for this copy and another, which have joined in an epoch.
+func (t Tokens) next(other Tokens, epoch uint64) Token {
+	return Token{Count: max(t.count(), other.count(), epoch<<32) + 1, Random: rand.Uint64() | 1}
 }
 
 // givenUp returns tokens that match no others.

@@ -23,7 +23,7 @@ func (c *Config) mirrorHost() *mirror.Host {
 	}
 	// systemd sets the variable for its services. The nodes of a lab have namespaces that a unit would leave.
 	if program, err := os.Executable(); err == nil && os.Getenv("INVOCATION_ID") != "" && os.Getenv("ORCH_LAB") == "" {
-		host.Systemd, host.Command[0] = true, program
+		host.UnitProgram = program
 	}
 	return host
 }

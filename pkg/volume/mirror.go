@@ -25,12 +25,9 @@ type MirrorStatus struct {
 	// Obstacle says why the primary cannot carry out its order.
 	Obstacle string `json:",omitempty"`
 	// Equal is when the last comparison, or else the first join, has ended. Differed is when a comparison last found them different.
-	Equal, Differed time.Time    `json:",omitzero"`
-	Damage          MirrorDamage `json:",omitzero"`
-	// Hangs: the primary's disk finishes no request.
-	Hangs bool `json:",omitempty"`
-	// MustRemount: the primary's process of this Epoch is from version 0.4, and cannot grow while it is mounted.
-	MustRemount bool `json:",omitempty"`
+	Equal, Differed time.Time `json:",omitzero"`
+	// MirrorHealth is zero in StatusRecords.
+	MirrorHealth
 }
 
 // StatusRecords has the status of mirrors by the names of their volumes.
@@ -43,9 +40,22 @@ func StatusOf(snap *api.Snapshot, m *api.Mirror) (status MirrorStatus) {
 	}
 	if status.Epoch != m.Epoch {
 		status.Filled, status.Unlinked, status.Epoch = 0, false, m.Epoch
-		status.Hangs, status.MustRemount = false, false
 	}
+	status.MirrorHealth = healthOf(snap, m)
 	return status
+}
+
+// putStatus returns the changes that store a mirror's status.
+func putStatus(snap *api.Snapshot, m *api.Mirror, status MirrorStatus) ([]api.Change, error) {
+	health := putHealth(snap, m, status.MirrorHealth)
+	status.MirrorHealth = MirrorHealth{}
+	put, err := StatusRecords.Put(snap, m.Volume, &status)
+	return append(put, health...), err
+}
+
+// ForgetStatus returns the changes that delete the status of a volume's mirror.
+func ForgetStatus(snap *api.Snapshot, name string) []api.Change {
+	return append(StatusRecords.Delete(snap, name), HealthRecords.Delete(snap, name)...)
 }
 
 // Mirror returns the record of a volume's mirror, or nil. The caller must not change it.

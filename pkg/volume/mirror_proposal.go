@@ -75,7 +75,7 @@ func PlanProposal(snap *api.Snapshot, p *Proposal, now time.Time) ([]api.Change,
 		delete(m.Faults, m.Second.Node)
 		if status := StatusOf(snap, m); status.Equal.IsZero() { // a later join compares only what has changed
 			status.Equal = now
-			more, _ = StatusRecords.Put(snap, m.Volume, &status) // no rule depends on it
+			more, _ = putStatus(snap, m, status) // no rule depends on it
 		}
 	case Release:
 		m.Mounted = api.MirrorSpec{}
@@ -100,9 +100,9 @@ func PlanProposal(snap *api.Snapshot, p *Proposal, now time.Time) ([]api.Change,
 	case Unlink:
 		status := StatusOf(snap, m)
 		status.Unlinked = true
-		return StatusRecords.Put(snap, m.Volume, &status)
+		return putStatus(snap, m, status)
 	case Report:
-		return StatusRecords.Put(snap, m.Volume, &p.Status)
+		return putStatus(snap, m, p.Status)
 	default:
 		return nil, api.Errorf(api.CodeInvalid, "unknown proposal %q: upgrade all managers", p.Kind)
 	}

@@ -114,7 +114,7 @@ func (m *mirrored) rejoins(t *testing.T, primary, second string) {
 }
 
 // The mirrors of version 0.4 go on through an upgrade. Processes of both versions fill each other's copies.
-func TestMirrorFromVersion04(t *testing.T) {
+func TestMirrorFrom04(t *testing.T) {
 	needMirrorCases(t)
 	needMirrors(t)
 	program := filepath.Join(t.TempDir(), "orch")

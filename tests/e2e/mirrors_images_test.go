@@ -79,7 +79,7 @@ volumes:
 `
 
 // Each node has an engine of its own. The second copy's node gets all images by itself, so a failover needs no registry.
-func TestFailoverWithoutRegistry(t *testing.T) {
+func TestSpareImages(t *testing.T) {
 	t.Parallel()
 	needMirrors(t)
 	registry := &privateRegistry{probeRegistry: newProbeRegistry(t)}

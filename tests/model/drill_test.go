@@ -25,7 +25,7 @@ var followedElsewhere = map[api.ProblemCode]struct{ file, test string }{
 	api.ProblemPathBroken:     {"tests/e2e/outliers_test.go", "testBadPaths"},
 	api.ProblemTableFull:      {"tests/e2e/outliers_test.go", "testFullTable"},
 	// The model's nodes get their images only for tasks.
-	api.ProblemMirrorNoImage: {"tests/e2e/mirrors_images_test.go", "TestFailoverWithoutRegistry"},
+	api.ProblemMirrorNoImage: {"tests/e2e/mirrors_images_test.go", "TestSpareImages"},
 }
 
 // A new problem needs a drill that follows its advice.

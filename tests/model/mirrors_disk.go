@@ -193,6 +193,18 @@ func (c copyClient) FallBack() error {
 	})
 }
 
+func (c copyClient) HasPrevious() bool {
+	defer c.enter()()
+	return c.get().previous != nil
+}
+
+func (c copyClient) DropPrevious() error {
+	return c.edit("drop previous", 10*time.Millisecond, func(own *mirrorCopy) error {
+		c.dropPrevious(own)
+		return nil
+	})
+}
+
 func (c copyClient) dropPrevious(own *mirrorCopy) {
 	if own.previous != nil {
 		c.dropContent(c.name, own.previous)

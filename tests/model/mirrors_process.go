@@ -218,6 +218,13 @@ func (c copyClient) Link(epoch uint64, purpose mirror.Purpose, _ *os.File, key [
 	})
 }
 
+func (c copyClient) Probe() error {
+	return c.request(func(p *mirrorProcess) error {
+		p.status.Probed = true
+		return nil
+	})
+}
+
 func (c copyClient) Grow() error {
 	return c.request(func(p *mirrorProcess) error {
 		if p.status.State != mirror.Alone {

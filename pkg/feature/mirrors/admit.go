@@ -16,6 +16,7 @@ type admission int
 const (
 	admitInPlace  admission = iota // the join changes the copy
 	admitBeside                    // it fills a new image, and the whole one stays until the end
+	admitInstead                   // it goes on with a new image, for which the previous one makes room
 	refuseForRoom                  // another node may have room for the new copy
 	refuseAsNewer                  // the copy has writes that the primary lacks, so its files must be kept
 )
@@ -31,13 +32,18 @@ const (
 type invitation struct {
 	hasWholeCopy bool
 	own, primary mirror.Tokens // the primary's are zero if the join is to fill from nothing
-	hasRoom      bool          // for another image
+	hasPrevious  bool          // an earlier join has put the whole copy aside
+	hasRoom      bool          // for a new image beside the whole one
 	isLastChoice bool          // the leader has no other node
 }
 
 // admit gives up a whole copy only for a short catch-up, or if no disk has room for a new one.
 func (i invitation) admit() admission {
 	switch {
+	case i.hasPrevious && !i.hasRoom && i.isLastChoice:
+		return admitInstead
+	case i.hasPrevious && !i.hasRoom:
+		return refuseForRoom
 	case !i.hasWholeCopy, i.own.Match(i.primary):
 		return admitInPlace
 	case i.primary.Behind(i.own):
@@ -71,6 +77,10 @@ func (c *localCopy) beginJoin(ctx context.Context, m *api.Mirror, old api.Mirror
 		if err := c.KeepAside(); err != nil {
 			return err
 		}
+	case admitInstead:
+		if err := c.DropPrevious(); err != nil {
+			return err
+		}
 	case admitInPlace:
 		if old.Whole && c.Size() > 0 { // it stays whole if it cannot grow
 			if err := c.Reserve(req.Size); err != nil {
@@ -91,11 +101,16 @@ func (c *localCopy) beginJoin(ctx context.Context, m *api.Mirror, old api.Mirror
 func (c *localCopy) readInvitation(m *api.Mirror, note api.MirrorCopy, req *peerRequest) invitation {
 	free, _ := c.Machine.Free(c.Host.StateDir) // unknown counts as full
 	hasWaited := !c.refusedForRoom.IsZero() && time.Since(c.refusedForRoom) > leaderPatience
+	isWhole, needed := note.Whole && c.Size() > 0, req.Size
+	if !isWhole { // the join goes on with this image
+		needed -= c.Size()
+	}
 	return invitation{
-		hasWholeCopy: note.Whole && c.Size() > 0,
+		hasWholeCopy: isWhole,
+		hasPrevious:  !isWhole && c.HasPrevious(),
 		own:          c.Tokens(),
 		primary:      req.Tokens,
-		hasRoom:      free-reserve >= req.Size,
+		hasRoom:      needed <= 0 || free-reserve >= needed,
 		isLastChoice: hasWaited && m.Next == c.Node && m.Faults[c.Node].Why == volume.KeepsWholeCopy,
 	}
 }

@@ -35,3 +35,14 @@ func TestHangingDiskIsAProblem(t *testing.T) {
 	w.reports(func(s *volume.MirrorStatus) { s.Hangs = true })
 	w.tells("mirror-down", "its disk on a finishes no request")
 }
+
+// A leader of version 0.4 could not replace a status with unknown fields.
+func TestHealthStaysOutOfTheStoredStatus(t *testing.T) {
+	w := newWorld(t, "data")
+	health := volume.MirrorHealth{Hangs: true, Damage: volume.MirrorDamage{DifferedFiles: "a file"}}
+	w.reports(func(s *volume.MirrorStatus) { s.MirrorHealth = health })
+	stored, err := volume.StatusRecords.Get(w.snap, "data")
+	if got := volume.StatusOf(w.snap, w.mirror("data")).MirrorHealth; err != nil || got != health || stored.MirrorHealth != (volume.MirrorHealth{}) {
+		t.Errorf("the health is %+v, and the stored status %+v: %v", got, stored, err)
+	}
+}

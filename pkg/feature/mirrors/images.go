@@ -33,7 +33,7 @@ type imageFault struct {
 	Why string `json:"why"`
 }
 
-var imageFaults = api.RecordKind[imageFault]{Name: "mirror-image-fault"}
+var imageFaults = api.RecordKind[imageFault]{Name: "mirror image fault"}
 
 // wantedImage is an image that a node needs for a failover.
 type wantedImage struct {

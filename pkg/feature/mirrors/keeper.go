@@ -70,6 +70,8 @@ type Copy interface {
 	Check(context.Context, mirror.Check) error
 	Tokens() mirror.Tokens
 	KeepAside() error
+	HasPrevious() bool
+	DropPrevious() error
 	FallBack() error
 	Retire(suffix string) (*mirror.Volume, error)
 	Remove() error
@@ -78,6 +80,7 @@ type Copy interface {
 	GoAlone(epoch uint64) error
 	Link(epoch uint64, purpose mirror.Purpose, socket *os.File, key []byte) error
 	Grow() error
+	Probe() error
 	BeginComparison() error
 	Stop() error
 	Fault() string

@@ -67,7 +67,7 @@ func (w Waits) Plan(snap *api.Snapshot, now time.Time, newID func() string) (cha
 		if p.hasEnded(m) {
 			isReplaced := m.Order == api.MirrorDrop && m.Ending == "" // by a restore, which makes it anew
 			if !isReplaced {
-				changes = append(changes, volume.StatusRecords.Delete(snap, m.Volume)...)
+				changes = append(changes, volume.ForgetStatus(snap, m.Volume)...)
 				changes = append(changes, api.Mirrors.Delete(snap, m.Volume)...)
 				delete(p.mirrors, m.Volume)
 				continue
@@ -76,7 +76,7 @@ func (w Waits) Plan(snap *api.Snapshot, now time.Time, newID func() string) (cha
 		}
 		if m.ID == "" {
 			m.ID = newID()
-			changes = append(changes, volume.StatusRecords.Delete(snap, m.Volume)...)
+			changes = append(changes, volume.ForgetStatus(snap, m.Volume)...)
 		}
 		p.updateSides(m)
 		*m = volume.AfterDoubt(snap, *m)
@@ -239,8 +239,7 @@ func (p *planner) mustStopForMount(m *api.Mirror) bool {
 
 // growsInUse reports whether the primary can give a mirror its new settings while the tasks run on.
 func growsInUse(snap *api.Snapshot, m *api.Mirror) bool {
-	n := snap.Nodes[m.Primary.Node]
-	isAble := n != nil && n.Info.Has(api.FeatureMirrorMarks) && !volume.StatusOf(snap, m).MustRemount
+	isAble := hasMarks(snap, m.Primary.Node) && !volume.StatusOf(snap, m).MustRemount
 	return isAble && onlyGrows(m) && m.Order != api.MirrorMount
 }
 

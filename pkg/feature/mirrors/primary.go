@@ -245,7 +245,8 @@ func (c *localCopy) mount(ctx context.Context, m *api.Mirror, note api.MirrorCop
 		}
 	}
 	depth := mirror.CheckMount
-	if c.secondMayTakeOver(m) { // a join that cannot read a marked region would leave neither copy whole
+	// If a marked region is unreadable, the second copy is the better one. Beside an older version, no mark is ever cleared.
+	if c.secondMayTakeOver(m) && hasMarks(c.View(), m.Second.Node) {
 		depth = mirror.CheckMarked
 	}
 	if err := c.checkCopy(ctx, m, note, depth); err != nil {
@@ -316,6 +317,10 @@ func (c *localCopy) invite(ctx context.Context, m *api.Mirror, status mirror.Sta
 	hasFailed := volume.HasFailed(m, m.Second.Node) || p.spoiled
 	pauses := hasFailed && time.Since(p.lastJoin) < joinPauses.After(p.joins)
 	if p.invited == m.Epoch || pauses {
+		return
+	}
+	if status.Marks && !status.Probed {
+		_ = c.Probe() // the next step asks again
 		return
 	}
 	p.invited = m.Epoch

@@ -37,7 +37,7 @@ func (c *localCopy) report(ctx context.Context, m *api.Mirror, process mirror.St
 	p.failures = 0
 	old := volume.StatusOf(c.View(), m)
 	next := withFindings(withProgress(old, process), m, process.Findings)
-	next.Obstacle, next.Hangs, next.MustRemount = obstacle, process.Hangs, c.reportsRemount(m, process)
+	next.Obstacle, next.Hangs, next.MustRemount = obstacle, process.Hangs, !process.Marks
 	if p.overtaken.At.After(next.Damage.Overtaken.At) {
 		next.Damage.Overtaken = p.overtaken
 	}
@@ -57,7 +57,7 @@ func (c *localCopy) report(ctx context.Context, m *api.Mirror, process mirror.St
 		differs = true
 	}
 
-	if next != old {
+	if c.isNews(m, old, next) {
 		if _, err := c.propose(ctx, m, volume.Proposal{Kind: volume.Report, Status: next}); err != nil {
 			return err
 		}
@@ -124,8 +124,12 @@ func (c *localCopy) compareWithSecond(ctx context.Context, m *api.Mirror) (equal
 	return c.Compare(ctx, conn)
 }
 
-// reportsRemount returns MirrorStatus.MustRemount. An older leader drops that field, and would get the report again and again.
-func (c *localCopy) reportsRemount(m *api.Mirror, process mirror.Status) bool {
+// isNews reports whether a status is worth a report. An older leader drops the health, and would get it again and again.
+func (c *localCopy) isNews(m *api.Mirror, old, next volume.MirrorStatus) bool {
 	isOlder := func(n *api.Node) bool { return !n.Info.Has(api.FeatureMirrorMarks) }
-	return !process.Marks && (onlyGrows(m) || !slices.ContainsFunc(c.View().Managers(), isOlder))
+	isUrgent := next.Hangs || next.MustRemount && onlyGrows(m)
+	if !isUrgent && slices.ContainsFunc(c.View().Managers(), isOlder) {
+		next.MirrorHealth = old.MirrorHealth
+	}
+	return next != old
 }

@@ -161,7 +161,7 @@ func (p *planner) keepsCopy(m *api.Mirror, id api.NodeID, now time.Time) bool {
 	switch {
 	case h == nil || h.Node != id:
 		return false
-	case !isLinked(m) && (!p.hasMarks(id) || !p.hasMarks(m.Primary.Node)): // an older version fills the copy from nothing
+	case !isLinked(m) && (!hasMarks(p.snap, id) || !hasMarks(p.snap, m.Primary.Node)): // an older version fills the copy from nothing
 		return false
 	case volume.HasFailed(m, id):
 		return m.Faults[id].Why != volume.KeepsWholeCopy && now.Before(h.FailsUntil)
@@ -171,8 +171,9 @@ func (p *planner) keepsCopy(m *api.Mirror, id api.NodeID, now time.Time) bool {
 	return !h.Over
 }
 
-func (p *planner) hasMarks(id api.NodeID) bool {
-	n := p.snap.Nodes[id]
+// hasMarks reports whether a node runs a version whose mirrors have marks.
+func hasMarks(snap *api.Snapshot, id api.NodeID) bool {
+	n := snap.Nodes[id]
 	return n != nil && n.Info.Has(api.FeatureMirrorMarks)
 }
 

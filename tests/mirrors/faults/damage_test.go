@@ -92,6 +92,9 @@ func TestBadSectorOnThePrimary(t *testing.T) {
 	// Without a current copy, the block is lost. The volume goes on, and gets its second copy when the file is gone.
 	w.whileOff(second, func(*machine) { w.badSector("lost", primary) })
 	w.awaitProblem("could not read a block", `"lost"`)
+	if note, err := second.volume().Note(); !note.Whole {
+		t.Errorf("the stale copy is given up for a join that cannot end: %v", err)
+	}
 	if _, err := primary.readUncached("lost"); !errors.Is(err, unix.EIO) {
 		t.Errorf("a read of the lost block gives %v", err)
 	}
@@ -99,6 +102,34 @@ func TestBadSectorOnThePrimary(t *testing.T) {
 		t.Errorf("the other node gets the blame: %v", faults)
 	}
 	w.must(os.Remove(primary.file("lost")))
+	w.awaitHealth()
+}
+
+// Both machines lose power, and the primary returns first, with a bad sector in a marked region.
+// The second copy is whole, and has each acknowledged write.
+func TestBadSectorAfterAPowerCutOfBoth(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, options{selfFlush: true, twoMachines: true})
+	primary, second := w.sides()
+	content := primary.writeNoise("marked", blockSize)
+	before := w.leader.record().Epoch
+	w.leader.absent.Store(true)
+	cutPower(0, primary, second)
+	if spoiled := primary.disk.spoil((*block)(content)); spoiled != 1 {
+		t.Fatalf("%d blocks have the file's content", spoiled)
+	}
+	primary.boot()
+	w.leader.absent.Store(false)
+	w.await("a mount", func() bool {
+		status, _ := primary.volume().Status()
+		return w.leader.record().Since > before && status.State == mirror.Alone
+	})
+	second.boot()
+	w.awaitProblem("could not read a block", `"marked"`)
+	if note, err := second.volume().Note(); !note.Whole {
+		t.Errorf("the sound copy is given up for a join that cannot end: %v", err)
+	}
+	w.must(os.Remove(primary.file("marked")))
 	w.awaitHealth()
 }
 

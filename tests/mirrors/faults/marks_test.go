@@ -265,3 +265,31 @@ func TestBrokenJoinReleasesWrites(t *testing.T) {
 	w.leader.absent.Store(false)
 	w.awaitHealth()
 }
+
+// An old copy must not seem to be the later one after the primary has lost its marks.
+func TestStaleCopyIsNotLater(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, options{selfFlush: true})
+	primary, stale := w.sides()
+	for range 6 {
+		w.awaitRenewal()
+	}
+	cutPower(0, stale)
+	w.await("one copy", func() bool { return !w.leader.record().Current })
+	cutPower(0, primary)
+	w.must(primary.disk.mount())
+	w.must(os.Remove(primary.copyFile("marks"))) // as Volume.Open does in an unmirror that fails
+	w.filter(primary, "")
+	primary.startDaemon()
+	_, third := w.sides()
+	cutPower(0, third)
+	w.await("one copy", func() bool { return !w.leader.record().Current })
+	stale.boot()
+	w.sides()
+	for range 3 { // until the next report
+		w.awaitRenewal()
+	}
+	if w.hasProblem("older data than the copy on " + string(stale.id)) {
+		t.Error("doctor advises to give up the primary's writes for a stale copy")
+	}
+}

@@ -1,0 +1,66 @@
+package volume
+
+import (
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+// MirrorHealth is the part of a MirrorStatus that version 0.4 does not know. It has a record of its own, because a
+// leader cannot replace a record with unknown fields.
+type MirrorHealth struct {
+	Damage MirrorDamage `json:",omitzero"`
+	// Hangs: the primary's disk finishes no request.
+	Hangs bool `json:",omitempty"`
+	// MustRemount: the primary's process is from version 0.4, and cannot grow while it is mounted.
+	MustRemount bool `json:",omitempty"`
+}
+
+// HealthRecord is a MirrorHealth, with the ID and the epoch of the mirror that it is about.
+type HealthRecord struct {
+	Mirror string
+	Epoch  uint64
+	MirrorHealth
+}
+
+// HealthRecords has a record for each mirror whose MirrorHealth is not zero, by the name of its volume.
+var HealthRecords = api.RecordKind[HealthRecord]{Name: "mirror health", Shared: true}
+
+// healthOf returns the health of a mirror. Only the damage outlasts an epoch.
+func healthOf(snap *api.Snapshot, m *api.Mirror) MirrorHealth {
+	stored, _ := HealthRecords.Get(snap, m.Volume) // no decision about the data depends on it
+	switch {
+	case stored == nil || stored.Mirror != m.ID:
+		return MirrorHealth{}
+	case stored.Epoch != m.Epoch:
+		return MirrorHealth{Damage: stored.Damage}
+	}
+	return stored.MirrorHealth
+}
+
+func putHealth(snap *api.Snapshot, m *api.Mirror, health MirrorHealth) []api.Change {
+	if health == (MirrorHealth{}) {
+		return HealthRecords.Delete(snap, m.Volume)
+	}
+	put, _ := HealthRecords.Put(snap, m.Volume, &HealthRecord{m.ID, m.Epoch, health}) // a newer version's record stays as it is
+	return put
+}
+
+// MirrorDamage is what a mirror's primaries have found wrong with its copies, apart from MirrorStatus.Differed.
+type MirrorDamage struct {
+	// DifferedFiles names some files of the last difference, as part of a sentence.
+	DifferedFiles string `json:",omitempty"`
+	// Repaired: a copy had an unreadable block, which the other copy has replaced.
+	Repaired MirrorIncident `json:",omitzero"`
+	// Unreadable: the primary could not read a block, and no current copy had it.
+	Unreadable MirrorIncident `json:",omitzero"`
+	// Overtaken: a stale copy had later writes than the primary, whose disk must have returned to a snapshot.
+	Overtaken MirrorIncident `json:",omitzero"`
+}
+
+// MirrorIncident is the last damage of one kind.
+type MirrorIncident struct {
+	At       time.Time
+	Hostname string // of the copy's node
+	Files    string `json:",omitempty"` // like MirrorDamage.DifferedFiles
+}
