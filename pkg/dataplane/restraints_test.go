@@ -1,13 +1,17 @@
 package dataplane_test
 
 import (
+	"context"
 	"net"
 	"net/netip"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/orch-dev/orch/loadbalancer"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/dataplane"
+	"github.com/orch-dev/orch/pkg/wait"
 )
 
 var (
@@ -87,7 +91,8 @@ func testEvidence(t *testing.T, c *cluster) {
 }
 
 // restrain gives the second task a verdict at all frontends of the first node.
-func (c *cluster) restrain(state loadbalancer.State, admit float64) {
+// It renews that as the daemon does, until stop is called: on a slow machine, a step can outlast a restraint.
+func (c *cluster) restrain(state loadbalancer.State, admit float64) (stop func()) {
 	c.t.Helper()
 	verdicts := map[netip.Addr]loadbalancer.Verdict{
 		c.web[0].addr: {Admit: 1, Detour: 1}, c.web[1].addr: {State: state, Admit: admit, Detour: admit}, c.web[2].addr: {Admit: 1, Detour: 1},
@@ -95,6 +100,19 @@ func (c *cluster) restrain(state loadbalancer.State, admit float64) {
 	all := map[api.FrontendKey]map[netip.Addr]loadbalancer.Verdict{publishedTCP: verdicts, publishedUDP: verdicts, virtualKey: verdicts}
 	if err := c.nodes[0].dp.Restrain(all); err != nil {
 		c.t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var renewing sync.WaitGroup
+	renewing.Go(func() {
+		for wait.Sleep(ctx, dataplane.RestraintLife/5) {
+			if err := c.nodes[0].dp.Restrain(all); err != nil {
+				c.t.Error(err)
+			}
+		}
+	})
+	return func() {
+		cancel()
+		renewing.Wait()
 	}
 }
 
@@ -157,7 +175,8 @@ func testRestraints(t *testing.T, c *cluster) {
 	c.apply(c.backends(1, 2, 3)...)
 	usual, _ := c.tracedTasks()
 
-	c.restrain(loadbalancer.Ejected, 0)
+	stopRenewing := c.restrain(loadbalancer.Ejected, 0)
+	defer func() { stopRenewing() }()
 	expectOpenFlows("after an ejection", true)
 	tasks, count := c.tracedTasks()
 	for i, task := range tasks {
@@ -175,13 +194,15 @@ func testRestraints(t *testing.T, c *cluster) {
 	}
 	c.expectListed(api.BackendAvoided, 0)
 
-	c.restrain(loadbalancer.Returning, 0.5)
+	stopRenewing()
+	stopRenewing = c.restrain(loadbalancer.Returning, 0.5)
 	if _, count := c.tracedTasks(); count["web2"] < 40 || count["web2"] > 80 || !c.reached(21100)["web2"] {
 		t.Errorf("with half of its weight, the task should get a fifth: %v", count)
 	}
 	c.expectListed(api.BackendWarming, 0.2)
 
-	c.restrain(loadbalancer.Unreachable, 0)
+	stopRenewing()
+	stopRenewing = c.restrain(loadbalancer.Unreachable, 0)
 	expectOpenFlows("behind a silent path", false)
 
 	c.apply(append(draining(c.backends(1, 3)), c.backends(2)...)...)
@@ -190,6 +211,7 @@ func testRestraints(t *testing.T, c *cluster) {
 	}
 
 	c.apply(c.backends(1, 2, 3)...)
+	stopRenewing()
 	entry.must(entry.dp.ExpireRestraints)
 	if !c.reached(21300)["web2"] {
 		t.Error("the kernel obeys a restraint that nobody has renewed")
@@ -225,7 +247,8 @@ func testRepeatedSYN(t *testing.T, c *cluster) {
 		}
 	}
 	c.apply(c.backends(1, 2, 3)...)
-	c.restrain(loadbalancer.Ejected, 0)
+	stopRenewing := c.restrain(loadbalancer.Ejected, 0)
+	defer stopRenewing()
 	web.ip("route del blackhole 0.0.0.0/1\nroute del blackhole 128.0.0.0/1\n")
 	if got := <-answer; got != "web2" {
 		t.Errorf("the connection that began at web2 gets %q", got)
