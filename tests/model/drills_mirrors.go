@@ -66,8 +66,9 @@ var mirrorDrills = []drill{
 		d.followCommand("orch node activate")
 	}},
 	{code: api.ProblemMirrorSingle, name: "end the wait", mirrors: true, managers: 3, run: func(d drilling) {
-		first := d.openFreeMirror()
-		d.machineOf(first.Second.Node).powerOff()
+		second := d.machineOf(d.openFreeMirror().Second.Node)
+		second.powerOff()
+		defer second.powerOn()
 		d.follow("orch node rm", func(p overview.Problem) {
 			d.typeAdvised(adviceOf(p), "orch node rm")
 			d.sleep(d.ctx, 30*time.Second)
@@ -85,8 +86,8 @@ var mirrorDrills = []drill{
 			flags       []string
 			says        bool
 		}{
-			{"a", "", []string{"--plan"}, true}, {"a", "", nil, true}, {"a", "", nil, false},
-			{"b", ", flush: always", []string{"--plan"}, false}, {"b", ", flush: always", nil, false}, {"c", ", flush: self", nil, false},
+			{"first", "", []string{"--plan"}, true}, {"first", "", nil, true}, {"first", "", nil, false},
+			{"second", ", flush: always", []string{"--plan"}, false}, {"second", ", flush: always", nil, false}, {"third", ", flush: self", nil, false},
 		} {
 			deploy := d.deployText(fmt.Sprintf(file, c.volume, c.key), c.flags...)
 			d.mustSucceed(deploy)

@@ -39,7 +39,11 @@ func (k *Keeper) AwaitMount(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(ctx, mountPatience)
 	defer cancel()
 	wait.Poll(ctx, stepInterval, func() bool {
-		m, _ := api.Mirrors.Get(k.View(), name) // the steps report the error
+		view := k.View()
+		if view == nil { // the daemon has just started
+			return false
+		}
+		m, _ := api.Mirrors.Get(view, name) // the steps report the error
 		if m == nil || m.Primary.Node != k.Node || volume.HasFailed(m, k.Node) || m.Order == api.MirrorWait {
 			return true
 		}
