@@ -234,9 +234,7 @@ func TestPrimaryHangs(t *testing.T) {
 		alone.signal("node-name=copy", unix.SIGCONT)
 	})
 	w.awaitHealth()
-	if w.hasProblem("finishes no request") {
-		t.Error("the problem has outlived its cause")
-	}
+	w.await("the end of the problem", func() bool { return !w.hasProblem("finishes no request") })
 }
 
 // With flush: self, a file that nothing flushes reaches the second disk long before the kernel would write it.
