@@ -94,8 +94,6 @@ func (s regionSet) within(imageSize int64) iter.Seq[region] {
 // pieceSet has a bit for each piece of a region.
 type pieceSet uint32
 
-func (s pieceSet) has(piece int) bool { return s&(1<<piece) != 0 }
-
 func (s pieceSet) bytes() int64 { return int64(bits.OnesCount32(uint32(s))) * pieceSize }
 
 // runs yields the start and the end of each run of neighbouring pieces, as offsets in their region.
