@@ -15,7 +15,7 @@ import (
 // zfsMagic is the type of ZFS in statfs.
 const zfsMagic = 0x2fc12fc1
 
-// Facts returns what `orch doctor` must know about the machine's mirrors. It leaves out what it cannot find out.
+// Facts returns QEMU's version and the copies without reserved space, for `orch doctor`. An unknown fact stays zero.
 func (h *Host) Facts(ctx context.Context) *api.MirrorFacts {
 	facts := &api.MirrorFacts{}
 	if out, err := exec.CommandContext(ctx, storageDaemon, "--version").Output(); err == nil {

@@ -150,7 +150,7 @@ func (m *marker) sweep(all bool) (resting regionSet, wasWritten bool) {
 	return resting, wasWritten
 }
 
-// unmark clears the marks that the last sweep has returned, except those that were written to since.
+// unmark clears the marks of the resting regions from the last sweep. A region with a later write keeps its mark.
 // Both disks must have been flushed after that sweep.
 func (m *marker) unmark(resting regionSet) error {
 	m.mu.Lock()

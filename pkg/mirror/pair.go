@@ -152,8 +152,8 @@ const (
 
 // equalised says what equalise has found in a region.
 type equalised struct {
-	patched pieceSet // were overwritten in the second copy
-	sent    pieceSet // those of them that are not zeroes
+	patched pieceSet // the pieces that were overwritten in the second copy
+	sent    pieceSet // the patched pieces that crossed the link; a piece of zeroes is not sent
 	scans   int      // of the second copy's node
 }
 

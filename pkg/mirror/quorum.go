@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -48,11 +47,13 @@ func (q *quorum) connect() error {
 	choice := append(be.AppendUint32(nil, fixedNewStyle|noZeroes), "IHAVEOPT"...)
 	choice = append(be.AppendUint32(be.AppendUint32(choice, exportName), uint32(len(qemuExport))), qemuExport...)
 	if _, err := conn.Write(choice); err != nil {
-		return errors.Join(err, conn.Close())
+		conn.Close()
+		return fmt.Errorf("connect to %s: %w", storageDaemon, err)
 	}
 	const sizeAndFlags = 10
 	if _, err := io.CopyN(io.Discard, conn, int64(headerSizes[greeting]+sizeAndFlags)); err != nil {
-		return errors.Join(fmt.Errorf("connect to %s: %w", storageDaemon, err), conn.Close())
+		conn.Close()
+		return fmt.Errorf("connect to %s: %w", storageDaemon, err)
 	}
 	q.conn = conn
 	go q.readReplies(conn)

@@ -59,8 +59,10 @@ func (v *Volume) reserve(size int64) error {
 	if err == nil && length != before.Size() {
 		err = f.Truncate(length)
 	}
-	if !inUse && before.Size() > 0 { // also after an error
-		err = errors.Join(err, os.Chtimes(f.Name(), time.Time{}, before.ModTime()))
+	if !inUse && before.Size() > 0 {
+		// Even a failed allocation changes the modification time, and the marks would then no longer count.
+		restoreErr := os.Chtimes(f.Name(), time.Time{}, before.ModTime())
+		err = errors.Join(err, restoreErr)
 	}
 	if err != nil {
 		return err

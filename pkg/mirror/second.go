@@ -176,7 +176,7 @@ func (s *second) patch(c call) error {
 // the time and its offset in the image.
 const DifferedDir = "differed"
 
-// mostSaved bounds the files in DifferedDir, each of which has at most a region.
+// mostSaved is the maximum number of files in DifferedDir. Each file holds at most 1 MiB.
 const mostSaved = 64
 
 // save keeps pieces of the buffer as far as there is room. The copies must become equal in any case.

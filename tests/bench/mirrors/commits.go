@@ -159,7 +159,10 @@ func (m *commits) lostSecond(ctx context.Context, c *stack.Cluster) error {
 			return err
 		}
 		_, longest, err := m.load(ctx, func() error {
-			return errors.Join(c.Kill(ctx, second), awaitSingle(ctx, c))
+			if err := c.Kill(ctx, second); err != nil {
+				return err
+			}
+			return awaitSingle(ctx, c)
 		})
 		if m.longestWait = max(m.longestWait, longest); err != nil {
 			return err
@@ -189,8 +192,11 @@ func (m *commits) resync(ctx context.Context, c *stack.Cluster) error {
 		return errors.Join(err, failed)
 	}
 	usual, _, err := m.load(ctx, func() error { wait.Sleep(ctx, 10*time.Second); return nil })
+	if err != nil {
+		return err
+	}
 	node, _ := c.Find(second)
-	if err := errors.Join(err, os.RemoveAll(filepath.Join(node.StateDir, "mirrors", measuredVolume))); err != nil {
+	if err := os.RemoveAll(filepath.Join(node.StateDir, "mirrors", measuredVolume)); err != nil {
 		return err
 	}
 	err = awaitSingle(ctx, c)

@@ -140,5 +140,8 @@ func (p *pair) stop() error {
 			return err != nil
 		})
 	}
-	return errors.Join(err, p.primary.Clear(ctx), p.second.Clear(ctx))
+	// Both copies are cleared after any error, so that no process or mount stays.
+	primaryErr := p.primary.Clear(ctx)
+	secondErr := p.second.Clear(ctx)
+	return errors.Join(err, primaryErr, secondErr)
 }

@@ -83,7 +83,11 @@ func startEngine(ctx context.Context, dir string) (*engine, error) {
 }
 
 func (e *engine) stop() error {
-	return errors.Join(e.Close(), e.cmd.Process.Signal(syscall.SIGTERM), e.cmd.Wait())
+	defer e.Close()
+	if err := e.cmd.Process.Signal(syscall.SIGTERM); err != nil {
+		return err
+	}
+	return e.cmd.Wait()
 }
 
 // awaitImage waits until a node with an engine of its own has a program's image.

@@ -57,7 +57,7 @@ func TestBadSectorBesideAChange(t *testing.T) {
 	w.awaitNoMarks()
 	w.rejoin(func() {
 		w.whileOff(second, func(*machine) {
-			for _, neighbour := range []int64{middle - blockSize, middle + blockSize} { // one of them shares its region
+			for _, neighbour := range []int64{middle - blockSize, middle + blockSize} { // at least one neighbour is in the bad sector's region
 				primary.overwrite("table", neighbour)
 				copy(want[neighbour:], "changed")
 			}
