@@ -153,7 +153,7 @@ test-race: deps ## the packages that start goroutines, and 20 days of the model,
 KERNELS ?= bullseye,bookworm,trixie,sid,trixie-128
 test-kernels: go ## the data plane on the kernels of the Debian releases KERNELS, in emulated machines
 	packaging/deps.sh kernels
-	$(GO) run ./tests/kernels -suites $(KERNELS)
+	$(GO) run ./tests/kernels -suites $(KERNELS) $(KERNEL_FLAGS)
 
 test-kernel: go ## some of that on the oldest kernel alone
 	packaging/deps.sh kernels
