@@ -1,7 +1,7 @@
 // Package election decides which node holds each floating address. Every node runs an Election, and the nodes
 // exchange Reports. No leader and no quorum is needed. The package is pure: messages, probes and the time are inputs.
 //
-// An address is vacant for a node when gossip suspects the holder, or when the holder's reports stop. If most nodes
+// An address is vacant for a node when the holder's reports stop, and sooner if gossip suspects the holder. If most nodes
 // agree, the best candidate claims the address with the next term. Without that majority the node itself may be cut
 // off. It then asks the network first, and makes a weak claim, which loses against a healthy holder.
 package election
@@ -24,9 +24,10 @@ const (
 	// RestartGrace is how long a holder keeps its addresses after it has announced a restart of its daemon.
 	RestartGrace = 15 * time.Second
 
-	silence = 3 * time.Second         // a report is valid for this long
-	warmUp  = 1500 * time.Millisecond // a node listens for this long before it calls a new address vacant
-	turn    = 400 * time.Millisecond  // a candidate waits for this long for each better one
+	silence = 3 * time.Second          // a report is valid for this long
+	overdue = Heartbeat + Heartbeat/10 // or for this long, if gossip suspects its node
+	warmUp  = 1500 * time.Millisecond  // a node listens for this long before it calls a new address vacant
+	turn    = 400 * time.Millisecond   // a candidate waits for this long for each better one
 	// Without a majority, a candidate first waits for further votes: briefly if half of the nodes agree, as for the
 	// survivor of two.
 	halfWait     = 200 * time.Millisecond
@@ -150,7 +151,7 @@ func (e *Election) seat(addr netip.Addr, now time.Time) *seat {
 func (e *Election) Hear(from api.NodeID, reports []Report, now time.Time) {
 	for _, r := range reports {
 		if s := e.seats[r.Addr]; s != nil && from != e.self {
-			s.peers[from] = heard{r, now}
+			s.peers[from] = heard{Report: r, at: now}
 			s.term = max(s.term, r.Term, r.Claim.Term)
 		}
 	}

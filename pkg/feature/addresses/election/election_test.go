@@ -316,6 +316,18 @@ func TestCutOffHolderLosesToTheMajority(t *testing.T) {
 	}
 }
 
+// A node that returns from a short partition spreads its suspicions. So all others call the holder dead, until it objects.
+func TestRumorMovesNothing(t *testing.T) {
+	for phase := time.Duration(0); phase < Heartbeat; phase += simTick {
+		w := newWorld(t, 3, addrA)
+		w.run(phase)
+		w.rumor = "a"
+		w.stays(2*Heartbeat, "a")
+		w.rumor = ""
+		w.stays(silence, "a")
+	}
+}
+
 // A survivor's weak claim must become a normal one, or the next partition would move the address.
 func TestWeakClaimIsConfirmed(t *testing.T) {
 	w := newWorld(t, 2, addrA)

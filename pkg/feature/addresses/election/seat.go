@@ -39,7 +39,8 @@ type seat struct {
 
 type heard struct {
 	Report
-	at time.Time
+	at        time.Time
+	suspected bool // gossip has begun to suspect the node after this report
 }
 
 type probe struct {
@@ -65,12 +66,22 @@ func track(since *time.Time, condition bool, now time.Time) time.Duration {
 }
 
 // forget drops the reports that are no longer valid. A report that arrives after gossip's suspicion is valid.
+//
+// A suspicion counts only when the next report is overdue. Gossip alone may be wrong on most nodes at once: a node that
+// returns from a short partition tells them that the others are dead.
 func (s *seat) forget(in Input, suspected map[api.NodeID]bool) {
-	maps.DeleteFunc(s.peers, func(id api.NodeID, p heard) bool {
+	for id, p := range s.peers {
+		if in.Suspects[id] && !suspected[id] {
+			p.suspected = true
+			s.peers[id] = p
+		}
+	}
+	maps.DeleteFunc(s.peers, func(_ api.NodeID, p heard) bool {
 		if p.Claim.Away { // its kernel answers probes, unless the machine has died too
 			return in.Now.Sub(p.at) > RestartGrace || s.probe.says(false, p.at, in.Now)
 		}
-		return in.Now.Sub(p.at) > silence || in.Suspects[id] && !suspected[id]
+		age := in.Now.Sub(p.at)
+		return age > silence || p.suspected && age > overdue
 	})
 	if len(s.holders()) > 0 {
 		s.listens = time.Time{}

@@ -47,6 +47,7 @@ type world struct {
 	addresses []netip.Addr
 	machines  []*machine
 	down      map[api.NodeID]bool // in the cluster's state
+	rumor     api.NodeID          // gossip calls this node dead, whatever it does
 	client    map[netip.Addr]api.NodeID
 	lose      func() bool // a message
 }
@@ -117,7 +118,7 @@ func (w *world) input(m *machine) Input {
 			m.lastSeen[other.id] = w.now
 		}
 		if seen, known := m.lastSeen[other.id]; known { // gossip does not lose all nodes at the same moment
-			in.Suspects[other.id] = w.now.Sub(seen) > gossipDelay+time.Duration(i)*2*simTick
+			in.Suspects[other.id] = other.id == w.rumor || w.now.Sub(seen) > gossipDelay+time.Duration(i)*2*simTick
 		}
 	}
 	for _, addr := range w.addresses {
