@@ -9,9 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/wait"
 )
@@ -20,12 +17,17 @@ import (
 // certificates, and have agreed on a key. So a link needs neither a daemon nor a valid certificate later.
 type link struct {
 	*tls.Conn
-	stall time.Duration
+	socket *net.TCPConn
+	Patience
 }
 
-func newLink(socket net.Conn, secret []byte, patience Patience, isPrimary bool) (*link, error) {
+func newLink(conn net.Conn, secret []byte, patience Patience, isPrimary bool) (*link, error) {
 	if len(secret) != ed25519.SeedSize {
 		return nil, errors.New("the link has no key")
+	}
+	socket, is := conn.(*net.TCPConn)
+	if !is {
+		return nil, errors.New("the link is no TCP connection")
 	}
 	if err := limitSilence(socket, patience.Silence); err != nil {
 		return nil, err
@@ -47,36 +49,13 @@ func newLink(socket net.Conn, secret []byte, patience Patience, isPrimary bool) 
 		},
 	}
 	if isPrimary {
-		return &link{tls.Client(socket, config), patience.Stall}, nil
+		return &link{tls.Client(socket, config), socket, patience}, nil
 	}
-	return &link{tls.Server(socket, config), patience.Stall}, nil
-}
-
-// limitSilence has the kernel end a connection whose other machine does not answer, also while it is idle.
-func limitSilence(socket net.Conn, silence time.Duration) error {
-	tcp, is := socket.(*net.TCPConn)
-	if !is {
-		return errors.New("the link is no TCP connection")
-	}
-	raw, err := tcp.SyscallConn()
-	if err != nil {
-		return err
-	}
-	var setErr error
-	err = raw.Control(func(fd uintptr) {
-		setErr = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(silence.Milliseconds()))
-	})
-	if err != nil {
-		return err
-	}
-	if setErr != nil {
-		return setErr
-	}
-	return tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: time.Second, Interval: time.Second})
+	return &link{tls.Server(socket, config), socket, patience}, nil
 }
 
 // Close does not wait for the other end, as TLS would.
-func (l *link) Close() error { return l.NetConn().Close() }
+func (l *link) Close() error { return l.socket.Close() }
 
 // carry is the primary's end. It passes QEMU's requests and the replies, until the first failure or stall.
 func (l *link) carry(ctx context.Context, qemu net.Conn) error {
@@ -85,9 +64,12 @@ func (l *link) carry(ctx context.Context, qemu net.Conn) error {
 	context.AfterFunc(ctx, func() { l.Close() })
 	open := &openRequests{}
 	open.add(1) // the greeting
-	go wait.Poll(ctx, l.stall/8, func() bool {
-		if open.waited() > l.stall {
-			end(fmt.Errorf("no write has finished there for %v", l.stall))
+	go wait.Poll(ctx, min(l.Stall, l.Silence)/8, func() bool {
+		switch {
+		case isSilent(l.socket, l.Silence):
+			end(errSilent)
+		case open.waited() > l.Stall:
+			end(fmt.Errorf("no write has finished there for %v", l.Stall))
 		}
 		return false
 	})

@@ -63,7 +63,7 @@ func newPeer(l *link) *peer {
 
 // ask sends a call. data is its region, if it has pieces of Data.
 func (p *peer) ask(c call, data []byte) error {
-	_ = p.link.SetDeadline(time.Now().Add(p.link.stall))
+	_ = p.link.SetDeadline(time.Now().Add(p.link.Stall))
 	if err := p.encoder.Encode(c); err != nil {
 		return linkError(err)
 	}
@@ -75,7 +75,7 @@ func (p *peer) ask(c call, data []byte) error {
 
 // hear returns the answer to the last call.
 func (p *peer) hear() (a answer, _ error) {
-	_ = p.link.SetDeadline(time.Now().Add(p.link.stall))
+	_ = p.link.SetDeadline(time.Now().Add(p.link.Stall))
 	if err := p.decoder.Decode(&a); err != nil {
 		return a, linkError(err)
 	}
