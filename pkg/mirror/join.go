@@ -61,6 +61,10 @@ func (j *join) whileLinked(change func()) {
 // leadWrites lets each later write and flush wait for the second copy.
 func (j *join) leadWrites() { j.whileLinked(func() { j.relay.toPeer(j.ctx, j.end, j.leg) }) }
 
+func (j *join) noteProgress(now progress) {
+	j.inEpoch(func() { j.status.Filled, j.status.Sent = now.percent, now.sent })
+}
+
 // fail ends the join, or the whole process if its own disk has failed.
 func (j *join) fail(err error) {
 	if errors.As(err, new(fault)) {
@@ -102,9 +106,7 @@ func (j *join) resync() error {
 	}
 	context.AfterFunc(j.ctx, copies.close)
 	period := cmp.Or(j.Rest, DefaultPatience.Rest) / 2
-	err = copies.catchUp(period, j.leadWrites, func(now progress) {
-		j.inEpoch(func() { j.status.Filled, j.status.Sent = now.percent, now.sent })
-	})
+	err = (&catchUp{pair: copies, renewEvery: period, leadWrites: j.leadWrites, report: j.noteProgress}).run()
 	if unreadable, is := errors.AsType[unreadableError](err); is {
 		go j.lostBlock(unreadable)
 		go j.trim() // the block may be free

@@ -5,13 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"sync"
-	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// pair is the primary's work with one second copy, for as long as their link holds. This file has the join and the
-// clearing of marks; repair.go has the rest. docs/maintainers/mirror-engine.md says why each order of steps matters.
+// pair is the primary's work with one second copy, for as long as their link holds. This file has the tokens, the
+// clearing of marks and the comparison of one region. catch_up.go and repair.go use them.
 type pair struct {
 	ctx      context.Context // ends with the link
 	fail     func(error)     // ends the link
@@ -43,75 +42,6 @@ func (p *pair) close() {
 	defer p.mu.Unlock()
 	_ = unix.Munmap(p.buffer)
 	p.buffer = nil
-}
-
-// progress says how far a join has come.
-type progress struct {
-	percent int
-	sent    int64 // bytes of the image
-}
-
-// catchUp makes the second copy equal, and flushes both. It calls leadWrites when new writes may go to that copy too.
-func (p *pair) catchUp(renewEvery time.Duration, leadWrites func(), report func(progress)) error {
-	setScanning(true)
-	defer setScanning(false)
-	second, err := p.call(call{Kind: callBegin, Tokens: p.marks.tokens})
-	if err != nil {
-		return err
-	}
-	shared, byMarks := p.marks.tokens.sharedWith(second.Tokens)
-	if byMarks {
-		p.foreign = second.Regions.resized(p.size)
-		if err := p.renew(callRenew, shared, second.Tokens); err != nil {
-			return err
-		}
-	}
-	leadWrites()
-	todo := p.marker.marked() // also each write that the sink has answered
-	todo.add(second.Regions)
-	if !byMarks {
-		todo.add(p.disk.written(p.size))
-	}
-
-	var sent int64
-	done, all, renewed := 0, todo.count(), time.Now()
-	for r := range todo.within(p.size) {
-		patched, err := p.joinRegion(r)
-		if err != nil {
-			return err
-		}
-		done, sent = done+1, sent+patched
-		report(progress{percent: 100 * done / (all + 1), sent: sent})
-		if byMarks && time.Since(renewed) > renewEvery {
-			renewed = time.Now()
-			if err := p.renew(callRenew, p.marks.tokens.Held, Tokens{}); err != nil {
-				return err
-			}
-		}
-	}
-	return p.finishJoin(second.Tokens)
-}
-
-// joinRegion makes a region equal at the pace of a join, and returns the bytes that it has sent.
-func (p *pair) joinRegion(r region) (sent int64, _ error) {
-	began := time.Now()
-	result, err := p.equalise(r, joining)
-	if err != nil {
-		return 0, err
-	}
-	pace(p.ctx, began, joinRate, result.patched.bytes(), result.scans)
-	return result.sent.bytes(), nil
-}
-
-// finishJoin flushes the primary's image before the second copy forgets its marks, which may be the only ones.
-func (p *pair) finishJoin(second Tokens) error {
-	if err := p.quorum.flush(p.ctx); err != nil { // QEMU connects to the second copy only for a request
-		return err
-	}
-	if err := p.disk.Sync(); err != nil {
-		return diskFault(err)
-	}
-	return p.renew(callFinish, p.marks.tokens.Held, second)
 }
 
 // renew gives both copies a new token. If it is cut short, the primary has both the new one and previous.

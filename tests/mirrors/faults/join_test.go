@@ -6,12 +6,14 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/orch-dev/orch/pkg/mirror"
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
@@ -67,4 +69,45 @@ func appendBlocks(ctx context.Context, path string, wanted func() bool) error {
 		return err != nil
 	})
 	return errors.Join(err, f.Close())
+}
+
+// A fill from nothing copies the resting regions first. Commits need no second copy meanwhile, and still reach it.
+func TestCommitsPassAFill(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, options{selfFlush: true, twoMachines: true})
+	primary, second := w.sides()
+	primary.writeNoise("data", 32*mib)
+	w.awaitNoMarks()
+	status := func() mirror.Status {
+		status, _ := primary.volume().Status()
+		return status
+	}
+	// The second disk crawls from the first region of the file on, so the fill cannot end by itself.
+	var crawls atomic.Bool
+	crawls.Store(true)
+	second.disk.change(func() {
+		second.disk.fails = func(uint16) bool {
+			if now := status(); crawls.Load() && now.State == mirror.Filling && now.Sent > mib {
+				time.Sleep(50 * time.Millisecond)
+			}
+			return false
+		}
+	})
+	w.must(os.RemoveAll(filepath.Dir(second.copyFile("marks"))))
+	w.await("the fill", func() bool { now := status(); return now.State == mirror.Filling && now.Sent > 2*mib })
+
+	var content block
+	copy(content[:], "written during the fill")
+	f, err := os.OpenFile(primary.file("data"), os.O_WRONLY|os.O_SYNC, 0)
+	w.must(err)
+	_, err = f.Write(content[:])
+	w.must(errors.Join(err, f.Close()))
+	if second.disk.has(&content) && status().Sent < 16*mib {
+		t.Error("the commit has waited for the second disk")
+	}
+	crawls.Store(false)
+	w.awaitHealth()
+	if !second.disk.has(&content) {
+		t.Error("the second copy lacks the commit")
+	}
 }

@@ -7,6 +7,7 @@ const (
 	unflushedMark   mistake = "a mark is not flushed before its write"
 	unmarkedCheck   mistake = "the check of a copy writes without a mark"
 	ignorePeerMarks mistake = "a join ignores the second copy's marks"
+	forgetRewritten mistake = "a fill from nothing ignores the marks after its first pass"
 	compareBusy     mistake = "a join compares a region with a write in progress"
 	earlyPeerClear  mistake = "the second copy takes the token and clears its marks before the primary has flushed"
 	earlyPeerFlush  mistake = "a join flushes the second copy only before flushes wait for it"
@@ -88,8 +89,8 @@ func (m model) recoverLog(w *world, at machine) bool {
 	return true
 }
 
-// beginJoin leaves the second copy only the shared token. The primary's later writes go to both disks, and no other
-// partner of the second copy has marks for them.
+// beginJoin leaves the second copy only the shared token. The primary's later writes reach that copy, and no other
+// partner of it has marks for them.
 func (m model) beginJoin(w *world, at machine) {
 	p := &w.processes[at]
 	own, peer := &w.disks[at], &w.disks[p.peer]
@@ -105,7 +106,7 @@ func (m model) beginJoin(w *world, at machine) {
 		}
 		return
 	}
-	p.routine, p.regions = refill, m.everything()
+	p.routine, p.regions = prefill, m.everything()&^own.marks
 	if m.mistake == dropOwnToken {
 		own.tokens = tokens{}
 	}
@@ -129,7 +130,8 @@ type routine uint8
 const (
 	noRoutine routine = iota
 	resync            // a join of copies that share a token
-	refill            // any other join
+	prefill           // the first pass of any other join: writes go only to the primary's disk
+	refill            // its second pass
 	clearing
 )
 
@@ -147,8 +149,9 @@ func (m model) routines() [clearing + 1][]step {
 		[]step{markWhole},
 	)
 	return [...][]step{
-		resync: slices.Concat(renewal, join),
-		refill: join,
+		resync:  slices.Concat(renewal, join),
+		prefill: {compareRegion, leadWrites},
+		refill:  join,
 		clearing: slices.Concat(
 			m.unless(clearOwnCached, flushOwn),
 			m.unless(clearPeerCached, flushPeer),
@@ -234,6 +237,18 @@ var compareRegion = step{"compares a region", func(m model, w *world, at machine
 	p.regions &^= region
 	if p.regions == 0 {
 		p.done++
+	}
+	return true
+}}
+
+var leadWrites = step{"leads new writes to the second copy", func(m model, w *world, at machine) bool {
+	p := &w.processes[at]
+	if !p.linked {
+		return false
+	}
+	p.routine, p.done = refill, 0
+	if m.mistake != forgetRewritten {
+		p.regions = w.disks[at].marks
 	}
 	return true
 }}

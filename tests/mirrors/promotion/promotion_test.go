@@ -63,6 +63,7 @@ func TestMistakes(t *testing.T) {
 		{pair, unflushedMark, copiesDiffer},
 		{pair, unmarkedCheck, copiesDiffer},
 		{pair, ignorePeerMarks, copiesDiffer},
+		{pair, forgetRewritten, copiesDiffer},
 		{pair, compareBusy, lostWrite},
 		{pair, earlyPeerClear, copiesDiffer},
 		{pair, earlyPeerFlush, lostWrite},

@@ -62,7 +62,7 @@ func (m model) write(w *world, at machine) bool {
 		return true
 	}
 	m.mark(w, at, p.writing)
-	p.toLocal, p.toPeer = true, p.mode == copying || p.mode == mirrored
+	p.toLocal, p.toPeer = true, p.mode == copying && p.routine != prefill || p.mode == mirrored
 	return true
 }
 
