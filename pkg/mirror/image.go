@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -133,6 +134,10 @@ func (v *Volume) Written() time.Time {
 	return info.ModTime()
 }
 
+// newerFeatures has the options of mkfs.xfs that turn off what Linux 6.1 lacks or calls experimental, the newest first.
+// An older mkfs neither knows nor uses the first ones.
+var newerFeatures = [][]string{{"-m", "metadir=0"}, {"-i", "exchange=0", "-n", "parent=0"}, {"-i", "nrext64=0"}}
+
 // Format replaces the image by an empty file system.
 func (v *Volume) Format(ctx context.Context, size int64) error {
 	if err := v.dropMarks(); err != nil {
@@ -144,11 +149,12 @@ func (v *Volume) Format(ctx context.Context, size int64) error {
 	if err := v.Reserve(size); err != nil {
 		return err
 	}
-	// Every node must be able to mount the image, so it gets no feature from after Linux 6.1. Older versions of mkfs
-	// neither know nor use such features. Without reflinks, backups make no clones inside the mirror.
+	// Every node must be able to mount the image, so newerFeatures are off.
+	// Without reflinks, backups make no clones inside the mirror.
 	// Inodes have no limit of their own, so the used bytes tell how full the volume is.
 	var failure error
-	for _, newer := range [][]string{{"-m", "metadir=0", "-i", "exchange=0", "-n", "parent=0"}, {"-i", "exchange=0", "-n", "parent=0"}, nil} {
+	for unknown := range len(newerFeatures) + 1 {
+		newer := slices.Concat(newerFeatures[unknown:]...)
 		args := append([]string{"-q", "-f", "-K", "-s", fmt.Sprint("size=", blockSize), "-m", "reflink=0,rmapbt=0", "-i", "maxpct=100", v.image()}, newer...)
 		out, err := exec.CommandContext(ctx, "mkfs.xfs", args...).CombinedOutput()
 		if err == nil {

@@ -84,8 +84,8 @@ func (p *pair) newMachine(number int, cable *os.File) *machine {
 		disk: filepath.Join(p.work, name), console: filepath.Join(p.opt.logs, name+".log")}
 }
 
-// diskTrouble matches the kernel's reports of failed I/O and of a file system's shutdown.
-var diskTrouble = regexp.MustCompile(`(?i).*(I/O error|(space allocation|medium|target) error, dev |writeback error|XFS.*(shut ?down|shutting down|corrupt)|EXT4-fs error|potential data loss)[^\r\n]*`)
+// diskTrouble matches the kernel's reports of failed I/O, of a file system's shutdown, and of its experimental features.
+var diskTrouble = regexp.MustCompile(`(?i).*(I/O error|(space allocation|medium|target) error, dev |writeback error|XFS.*(shut ?down|shutting down|corrupt|experimental)|EXT4-fs error|potential data loss)[^\r\n]*`)
 
 // killedProcess matches the reports that a process of a mirror was killed, or has crashed. The name of `orch run-mirror`
 // is "exe" once it has executed itself again.
