@@ -230,6 +230,9 @@ func (v *Volume) Start(ctx context.Context, cfg Config) error {
 		status, err = v.Status()
 		return err == nil || v.Fault() != ""
 	})
+	if !settled && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		return fmt.Errorf("start the process of mirror %s: it does not answer", v.Name)
+	}
 	if !settled || err != nil {
 		return fmt.Errorf("start the process of mirror %s: %w %s", v.Name, err, v.Fault())
 	}
