@@ -16,8 +16,10 @@ const (
 // joinByMarks is join for a second copy without a process. It fails if the join looks at more than the marked regions.
 // The bytes that were sent would not show that: a comparison of everything also sends only the differences.
 func (v *volume) joinByMarks(ctx context.Context) error {
-	const write = "dd of=%s bs=4096 seek=%d count=1 conv=notrunc,sync,fsync oflag=direct"
-	if err := v.second.do(ctx, "echo %s | "+write, decoy, v.image(), decoyBlock); err != nil {
+	const write = "dd of=%[1]s bs=4096 seek=%[2]d count=1 conv=notrunc,sync,fsync oflag=direct"
+	// A new modification time would show the product that another program has written.
+	const plant = "touch -r %[1]s %[1]s.time; echo %[3]s | " + write + "; touch -r %[1]s.time %[1]s"
+	if err := v.second.do(ctx, plant, v.image(), decoyBlock, decoy); err != nil {
 		return err
 	}
 	if err := v.join(ctx); err != nil {

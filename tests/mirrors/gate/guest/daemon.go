@@ -84,7 +84,7 @@ func (c localCopy) mount(ctx context.Context) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	if err := c.Open(ctx, func(string) error { return nil }); err != nil {
+	if err := c.Check(ctx, mirror.CheckMarked); err != nil {
 		return err
 	}
 	if err := c.claim(); err != nil {

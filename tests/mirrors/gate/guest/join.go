@@ -18,7 +18,7 @@ import (
 const invitationPort = ":7000"
 
 // beginsJoin is the first of a join's two connections.
-const beginsJoin = mirror.Fill
+const beginsJoin = mirror.Resync
 
 // invitation is the first message on a connection of a join. The answer is a refusal, which may be empty.
 // Neither ends with a newline, so the reader leaves nothing behind for the mirror's process.
