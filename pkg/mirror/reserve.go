@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -114,10 +115,25 @@ func checkRoom(holes []span, free, total int64) error {
 	for _, hole := range holes {
 		free -= hole.to - hole.from
 	}
-	if margin := min(maxMargin, total/16); free < margin {
+	if margin := marginOf(total); free < margin {
 		return fmt.Errorf("%w: %d MiB must stay free", unix.ENOSPC, margin>>20)
 	}
 	return nil
+}
+
+func marginOf(diskSize int64) int64 { return min(maxMargin, diskSize/16) }
+
+// Room returns the bytes that Reserve can still allocate. It is negative if the disk lacks its margin.
+func (h *Host) Room() (int64, error) {
+	var disk unix.Statfs_t
+	err := unix.Statfs(h.StateDir, &disk) // it may be a disk of its own
+	if errors.Is(err, unix.ENOENT) {
+		err = unix.Statfs(filepath.Dir(h.StateDir), &disk)
+	}
+	if err != nil {
+		return 0, fmt.Errorf("measure the disk of %s: %w", h.StateDir, err)
+	}
+	return int64(disk.Bavail)*disk.Frsize - marginOf(int64(disk.Blocks)*disk.Frsize), nil
 }
 
 // lockFreeSpace keeps two copies from counting on the same free space.

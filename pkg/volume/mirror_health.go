@@ -13,7 +13,14 @@ type MirrorHealth struct {
 	// Hangs: the primary's disk finishes no request.
 	Hangs bool `json:",omitempty"`
 	// MustRemount: the primary's process is from version 0.4, and cannot grow while it is mounted.
-	MustRemount bool `json:",omitempty"`
+	MustRemount bool          `json:",omitempty"`
+	Cramped     MirrorCramped `json:",omitzero"`
+}
+
+// MirrorCramped says that a mirror could not grow to the size in its record.
+type MirrorCramped struct {
+	Size     int64  // of its images
+	Hostname string // of a node whose disk lacks the room
 }
 
 // HealthRecord is a MirrorHealth, with the ID and the epoch of the mirror that it is about.

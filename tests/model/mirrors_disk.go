@@ -33,6 +33,7 @@ func (d *daemon) newMirrorKeeper() *mirrors.Keeper {
 	names := api.SortedKeys(d.copies)
 	keeper.Machine = mirrors.Machine{
 		Names: func() []string { return names }, Volume: func(name string) mirrors.Copy { return copyClient{d, name} },
+		Room:        func() (int64, error) { return k.free("") },
 		CopyContent: k.copyContent, Usage: k.usage, Free: k.free, Empty: k.empty, Lstat: k.lstat, Rename: k.rename,
 		Remove: k.removeEmpty, RemoveAll: k.removeAll, SyncName: k.sync,
 	}

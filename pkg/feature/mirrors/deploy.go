@@ -90,9 +90,9 @@ func addMirror(p *change.Plan, stack string, spec api.MirrorSpec) error {
 		if len(homes) > 0 {
 			p.Warn("volume %s becomes mirrored: its tasks stop while %s copies the data. The plain data stays there, as the volume %[1]s_plain-DATE", name, homes[0])
 		}
-	case m.Made && spec.Size < m.Size:
+	case m.Made && spec.Size < actualSize(snap, m):
 		return api.Errorf(api.CodeConflict, "volume %s has the size %s, and cannot shrink to %s: keep its size. Or make it plain with `orch volume unmirror %[1]s`, and deploy again",
-			name, overview.Bytes(m.Size), overview.Bytes(spec.Size))
+			name, overview.Bytes(actualSize(snap, m)), overview.Bytes(spec.Size))
 	}
 	m.MirrorSpec = spec
 	if volume.IsMounted(m) && m.Mounted != spec && !growsInUse(snap, m) {

@@ -1,6 +1,8 @@
 package mirrors
 
 import (
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -61,4 +63,30 @@ func TestOlderProcessGrowsByAMount(t *testing.T) {
 	w.has("data", "a=b next:b mount")
 	w.does("data", "a", volume.Mount)
 	w.has("data", "a>b next:b")
+}
+
+// A typing error must not stay for good: the advice leads back to the size that the images have.
+func TestFailedGrowthCanBeTakenBack(t *testing.T) {
+	w := newWorld(t, "data")
+	before := w.mirror("data").Size
+	w.redeploy(double)
+	w.does("data", "a", volume.Mount)
+	w.does("data", "a", volume.EndJoin)
+	w.reports(func(s *volume.MirrorStatus) {
+		s.Total, s.Cramped = before-64<<20, volume.MirrorCramped{Size: before, Hostname: "b"}
+	})
+	w.tells("volume-filling", "the disk of b lacks the room", "size: 1024m")
+	if w.redeploy(func(s *api.MirrorSpec) { s.Size = before }) || w.mirror("data").Order != "" {
+		t.Error("the tasks restart")
+	}
+	w.tells()
+}
+
+func TestRoomIsThatOfTheCopiesDisk(t *testing.T) {
+	d := newDesk(newWorld(t, "data"), "a")
+	d.local.Host.StateDir = filepath.Join(t.TempDir(), "mirrors")
+	d.commit(nil, os.Symlink("/proc", d.local.Host.StateDir)) // another file system, without any room
+	if got, err := d.local.room(t.Context(), &api.VolumeNames{}); err != nil || got.Free > 0 {
+		t.Errorf("got %+v, %v", got, err)
+	}
 }

@@ -48,6 +48,7 @@ type Engine interface {
 // Machine is a Keeper's access to copies and directories. tests/model replaces it.
 type Machine struct {
 	Names                       func() []string
+	Room                        func() (int64, error)
 	Volume                      func(name string) Copy
 	CopyContent                 func(ctx context.Context, from, to string) error
 	Usage                       func(ctx context.Context, dir string) (int64, error)
@@ -102,7 +103,8 @@ type Keeper struct {
 // NewKeeper returns a Keeper.
 func NewKeeper(cfg Config) *Keeper {
 	return &Keeper{Config: cfg, copies: map[string]*localCopy{}, starting: map[string]int{}, Machine: Machine{
-		Names: cfg.Host.Names, Volume: func(name string) Copy { return cfg.Host.Volume(name) }, CopyContent: copyContent, Usage: tree.Usage, Free: tree.Free,
+		Names: cfg.Host.Names, Room: cfg.Host.Room, Volume: func(name string) Copy { return cfg.Host.Volume(name) },
+		CopyContent: copyContent, Usage: tree.Usage, Free: tree.Free,
 		Empty: tree.Empty, Lstat: os.Lstat, Rename: os.Rename, Remove: os.Remove, RemoveAll: os.RemoveAll, SyncName: tree.SyncName,
 	}}
 }

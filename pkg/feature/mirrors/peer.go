@@ -16,8 +16,8 @@ import (
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
-// peerRequest is the first message from the primary's daemon to the second's. It has one of Link, Whole, Compare
-// and AsksTokens.
+// peerRequest is the first message from the primary's daemon to the second's. It has one of Link, Whole, Compare,
+// AsksTokens and AsksRoom.
 type peerRequest struct {
 	Volume, ID string
 	Epoch      uint64
@@ -27,6 +27,7 @@ type peerRequest struct {
 	Resync     bool          `json:",omitempty"`
 	Tokens     mirror.Tokens `json:",omitzero"` // the primary's, with Resync
 	AsksTokens bool          `json:",omitempty"`
+	AsksRoom   bool          `json:",omitempty"`
 	Whole      bool          `json:",omitempty"` // the join has filled and flushed the copy
 	Compare    bool          `json:",omitempty"` // the connection goes on with mirror.Volume.Compare
 }
@@ -36,6 +37,7 @@ type peerResponse struct {
 	Refusal string
 	Resync  bool          `json:",omitempty"` // the offer is accepted
 	Tokens  mirror.Tokens `json:",omitzero"`  // for AsksTokens
+	Largest int64         `json:",omitempty"` // for AsksRoom: the size that the copy could grow to
 }
 
 // purpose returns what the connection of a request with a Link is used for.

@@ -240,7 +240,7 @@ func (p *planner) mustStopForMount(m *api.Mirror) bool {
 // growsInUse reports whether the primary can give a mirror its new settings while the tasks run on.
 func growsInUse(snap *api.Snapshot, m *api.Mirror) bool {
 	isAble := hasMarks(snap, m.Primary.Node) && !volume.StatusOf(snap, m).MustRemount
-	return isAble && onlyGrows(m) && m.Order != api.MirrorMount
+	return isAble && onlyResizes(m) && m.Order != api.MirrorMount
 }
 
 // installsOn reports whether a transfer is installing other content of a mirror's volume on a node.

@@ -34,11 +34,11 @@ const (
 )
 
 func (k *Keeper) room(ctx context.Context, req *api.VolumeNames) (*room, error) {
-	free, err := k.Machine.Free(filepath.Dir(k.Host.StateDir))
+	free, err := k.Machine.Room()
 	if err != nil {
 		return nil, err
 	}
-	r := &room{Free: free - reserve, Data: map[string]int64{}}
+	r := &room{Free: free, Data: map[string]int64{}}
 	for _, name := range req.Names {
 		dir, err := k.Engine.VolumePath(ctx, name)
 		if err != nil { // the node does not have the volume
@@ -69,7 +69,8 @@ func preflight(ctx context.Context, m *feature.Manager, req *api.DeployRequest) 
 		case !records.IsMirrored(spec.Volume):
 			plain.Names = append(plain.Names, spec.Volume)
 			needRoom = append(needRoom, spec)
-		case spec.Size > records.Mirror(spec.Volume).Size:
+		case spec.Size == records.Mirror(spec.Volume).Size: // a growth that waits for room holds up no other deploy
+		case spec.Size > actualSize(snap, records.Mirror(spec.Volume)):
 			needRoom = append(needRoom, spec)
 		}
 	}
@@ -78,7 +79,7 @@ func preflight(ctx context.Context, m *feature.Manager, req *api.DeployRequest) 
 	}
 	able := find.ReadyNodes(snap, func(n *api.Node) bool { return n.Info.MayMirror() })
 	answers := feature.AskNodes(ctx, m, callRoom, able, plain, roomTimeout).Nodes
-	return api.Refuse(api.CodeConflict, judgeRoom(records, needRoom, answers))
+	return api.Refuse(api.CodeConflict, judgeRoom(snap, needRoom, answers))
 }
 
 // nodeRoom is a node's answer, less what the mirrors that were judged so far take.
@@ -89,7 +90,8 @@ type nodeRoom struct {
 }
 
 // judgeRoom takes each mirror's bytes from the nodes that have its data, or else from those with the most room.
-func judgeRoom(records *volume.Records, specs []api.MirrorSpec, answers []api.Answer[room]) (problems []string) {
+func judgeRoom(snap *api.Snapshot, specs []api.MirrorSpec, answers []api.Answer[room]) (problems []string) {
+	records := volume.Read(snap)
 	var nodes []*nodeRoom
 	for _, a := range answers {
 		if a.Answer != nil {
@@ -99,7 +101,7 @@ func judgeRoom(records *volume.Records, specs []api.MirrorSpec, answers []api.An
 	for _, spec := range specs {
 		name, need := spec.Volume, spec.Size
 		if records.IsMirrored(name) {
-			need -= records.Mirror(name).Size
+			need -= actualSize(snap, records.Mirror(name))
 		}
 		rank := func(n *nodeRoom) []int64 { return []int64{count(n.hasData(records, name)), n.Free} }
 		slices.SortStableFunc(nodes, func(a, b *nodeRoom) int { return slices.Compare(rank(b), rank(a)) })

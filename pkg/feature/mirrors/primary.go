@@ -28,6 +28,9 @@ type primaryState struct {
 
 	overtaken volume.MirrorIncident // for the next report
 
+	triedToGrow time.Time
+	lacksRoom   string // the hostname of the node that has last been too full for a growth
+
 	plain *api.Generation // see volume.Proposal.Plain; nil: not looked at since the first copy was made
 
 	failures  int // to make or mount the copy, in a row
@@ -112,12 +115,17 @@ func (c *localCopy) whileMounted(ctx context.Context, m *api.Mirror, status mirr
 			obstacle = err.Error()
 		}
 	}
+	canGrow := !unmounts && status.Marks
+	if canGrow && m.Mounted == m.MirrorSpec {
+		c.enlargeLate(ctx, m)
+	}
+	mustGrow := canGrow && status.Size < c.Size()
 	switch {
-	case !unmounts && status.Marks && onlyGrows(m):
+	case canGrow && onlyResizes(m):
 		return c.claimSize(ctx, m)
-	case !unmounts && volume.SecondMustGo(m):
+	case !unmounts && volume.SecondMustGo(m), mustGrow && status.State != mirror.Alone:
 		return c.goAlone(ctx, m, status)
-	case !unmounts && status.State == mirror.Alone && status.Marks && status.Size < c.Size():
+	case mustGrow:
 		return c.Grow()
 	case !unmounts && status.State == mirror.Alone && volume.IsReady(c.View(), m.Second.Node):
 		c.invite(ctx, m, status)
@@ -125,31 +133,6 @@ func (c *localCopy) whileMounted(ctx context.Context, m *api.Mirror, status mirr
 		return c.endJoin(ctx, m)
 	}
 	return c.report(ctx, m, status, obstacle, loops)
-}
-
-// onlyGrows reports whether a mounted mirror needs no other change than a larger size.
-func onlyGrows(m *api.Mirror) bool {
-	return volume.IsMounted(m) && m.Mounted.Size < m.Size && m.Mounted.SelfFlush == m.SelfFlush
-}
-
-// claimSize enlarges the image, and goes on alone. The next steps have the process grow, and join the second copy at the new size.
-func (c *localCopy) claimSize(ctx context.Context, m *api.Mirror) error {
-	c.enlarge(m.Size)
-	claimed, err := c.claim(ctx, m, volume.Proposal{Kind: volume.Mount, Mounted: m.MirrorSpec})
-	if err != nil {
-		return err
-	}
-	return c.GoAlone(claimed.Epoch)
-}
-
-// enlarge gives the image a size if the disk has room. Otherwise the volume goes on with its present one, and has a problem.
-func (c *localCopy) enlarge(size int64) {
-	if c.Size() >= size {
-		return
-	}
-	if err := c.Reserve(size); err != nil {
-		c.Log.Warn("a mirror cannot grow", "volume", c.Name, "err", err)
-	}
 }
 
 // keepReserved allocates the blocks that the image has lost. Without them, the copy works until the disk is full.
@@ -265,7 +248,7 @@ func (c *localCopy) mount(ctx context.Context, m *api.Mirror, note api.MirrorCop
 // startPrimary gives the image its size, and starts the process that mounts it above the directory content.
 func (c *localCopy) startPrimary(ctx context.Context, m *api.Mirror, content string) error {
 	c.keepReserved()
-	c.enlarge(m.Size)
+	c.enlarge(ctx, m)
 	if err := c.setAside(ctx, content); err != nil {
 		return err
 	}

@@ -52,10 +52,13 @@ func (g *group) problemsOf(m *api.Mirror, now time.Time) (found []api.Problem) {
 	}
 	switch {
 	case status.Total == 0: // not reported yet
+	case actualSize(g.snap, m) < m.Size:
+		why := fmt.Sprintf("it could not grow to %s: the disk of %s lacks the room. It is %d%% full", overview.Bytes(m.Size), status.Cramped.Hostname, status.Used*100/status.Total)
+		add(api.ProblemVolumeFilling, why, fmt.Sprintf("free some space on %s, and the volume grows by itself. Or deploy with size: %dm again", status.Cramped.Hostname, status.Cramped.Size>>20))
 	case status.Used*100 >= status.Total*fillingPercent:
 		add(api.ProblemVolumeFilling, fmt.Sprintf("it is %d%% full: %s of %s", status.Used*100/status.Total, overview.Bytes(status.Used), overview.Bytes(status.Total)),
 			"raise x-orch.size in the compose file and deploy, or delete files")
-	case hasNotGrown(m, status):
+	case hasNotGrown(m, status): // an older version does not say why, and does not try again
 		add(api.ProblemVolumeFilling, "it could not grow to "+overview.Bytes(m.Size)+" on "+m.Primary.Hostname, "free some space on that node, and deploy with a larger size")
 	}
 	for _, damage := range recentDamage(m, status, now) {

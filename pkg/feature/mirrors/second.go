@@ -23,6 +23,10 @@ func (k *Keeper) ServeMirror(ctx context.Context, from api.NodeID, conn rpc.Mirr
 		_ = send(conn, peerResponse{Tokens: k.tokensOf(&req)})
 		return
 	}
+	if req.AsksRoom {
+		_ = send(conn, peerResponse{Largest: k.largestCopy(req.Volume)})
+		return
+	}
 	c, err := k.awaitCopy(ctx, from, &req)
 	if err == nil {
 		err = c.handleRequest(ctx, from, &req)

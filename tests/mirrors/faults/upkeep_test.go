@@ -3,8 +3,10 @@ package faults
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"testing"
 
 	"golang.org/x/sys/unix"
@@ -81,6 +83,27 @@ func TestGrowth(t *testing.T) {
 	if got := w.machine(m.Second.Node).volume().Size(); got != size {
 		t.Errorf("the second copy has %d bytes, want %d", got, size)
 	}
+}
+
+// A growth never costs the second copy: it waits until that copy's disk has room too.
+func TestGrowthAwaitsTheSecondDisk(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, options{selfFlush: true, twoMachines: true})
+	const size = 2 * api.MinMirrorSize
+	primary, second := w.sides()
+	ballast := filepath.Join(second.disk.mountPoint(), "ballast")
+	w.must(run("", "fallocate", "--length", fmt.Sprint(api.MinMirrorSize+64*mib), ballast))
+	w.leader.editRecord(func(m *api.Mirror) { m.Size = size })
+	w.awaitProblem("the disk of " + string(second.id) + " lacks the room")
+	w.await("two current copies", func() bool { return w.linked() != nil })
+	if got := primary.volume().Size(); got != api.MinMirrorSize {
+		t.Fatalf("the primary has grown alone, to %d MiB", got>>20)
+	}
+	w.must(os.Remove(ballast))
+	w.await("the growth", func() bool {
+		return second.volume().Size() == size && volume.StatusOf(w.leader.snap.Load(), w.leader.record()).Total >= volume.MirrorCapacity(size)
+	})
+	w.awaitHealth()
 }
 
 // The leader can promote the second copy and then the primary again, before either node has heard of it.
