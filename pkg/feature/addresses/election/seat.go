@@ -40,7 +40,7 @@ type seat struct {
 type heard struct {
 	Report
 	at        time.Time
-	suspected bool // gossip has begun to suspect the node after this report
+	suspected bool // gossip suspects the node, and has begun to after this report
 }
 
 type probe struct {
@@ -71,8 +71,8 @@ func track(since *time.Time, condition bool, now time.Time) time.Duration {
 // returns from a short partition tells them that the others are dead.
 func (s *seat) forget(in Input, suspected map[api.NodeID]bool) {
 	for id, p := range s.peers {
-		if in.Suspects[id] && !suspected[id] {
-			p.suspected = true
+		if in.Suspects[id] != suspected[id] {
+			p.suspected = in.Suspects[id]
 			s.peers[id] = p
 		}
 	}
