@@ -74,6 +74,9 @@ func (c *catchUp) fromNothing(second answer) error {
 	if err := c.joinRegions(resting); err != nil {
 		return err
 	}
+	if _, err := c.call(call{Kind: callPatch, Flush: true}); err != nil {
+		return err
+	}
 	c.leadWrites()
 	marked := c.marker.marked() // no mark is cleared during a join, so these cover the writes in the meantime
 	c.all = c.done + marked.count()

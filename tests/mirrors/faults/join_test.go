@@ -82,7 +82,7 @@ func TestCommitsPassAFill(t *testing.T) {
 		status, _ := primary.volume().Status()
 		return status
 	}
-	// The second disk crawls from the first region of the file on, so the fill cannot end by itself.
+	// The second disk crawls from the first region of the file on, so the commit meets the first pass.
 	var crawls atomic.Bool
 	crawls.Store(true)
 	second.disk.change(func() {
@@ -93,8 +93,10 @@ func TestCommitsPassAFill(t *testing.T) {
 			return false
 		}
 	})
+	before := status().Epoch
 	w.must(os.RemoveAll(filepath.Dir(second.copyFile("marks"))))
-	w.await("the fill", func() bool { now := status(); return now.State == mirror.Filling && now.Sent > 2*mib })
+	var filling mirror.Status
+	w.await("the fill", func() bool { filling = status(); return filling.Epoch > before && filling.Sent > 2*mib })
 
 	var content block
 	copy(content[:], "written during the fill")
@@ -102,7 +104,8 @@ func TestCommitsPassAFill(t *testing.T) {
 	w.must(err)
 	_, err = f.Write(content[:])
 	w.must(errors.Join(err, f.Close()))
-	if second.disk.has(&content) && status().Sent < 16*mib {
+	hasArrived := second.disk.has(&content)
+	if now := status(); hasArrived && now.Epoch == filling.Epoch && now.Sent < 16*mib {
 		t.Error("the commit has waited for the second disk")
 	}
 	crawls.Store(false)
