@@ -9,8 +9,16 @@ import (
 	"github.com/orch-dev/orch/tests/mirrors/gate/wire"
 )
 
-// finish stops a volume whose writers must have had no error. It then compares, checks and removes the copies.
-func (v *volume) finish(ctx context.Context) error {
+// finish stops volumes, and only then checks them: the checks would starve the link of a volume that still runs.
+func finish(ctx context.Context, volumes ...*volume) error {
+	if err := each(volumes, func(v *volume) error { return v.stopSound(ctx) }); err != nil {
+		return err
+	}
+	return each(volumes, func(v *volume) error { return v.checkAndRemove(ctx) })
+}
+
+// stopSound stops a volume whose writers must have had no error.
+func (v *volume) stopSound(ctx context.Context) error {
 	if err := v.join(ctx); err != nil {
 		return err
 	}
@@ -22,11 +30,15 @@ func (v *volume) finish(ctx context.Context) error {
 	if err := now.failure(); err != nil {
 		return err
 	}
-	if err := v.stop(ctx); err != nil {
-		return err
-	}
+	return v.stop(ctx)
+}
+
+func (v *volume) checkAndRemove(ctx context.Context) error {
 	if err := v.checkBoth(ctx); err != nil {
 		return err
+	}
+	if v.hasHung {
+		return fmt.Errorf("the primary of %s has reported a hanging disk, so a cluster would have failed over", v.name)
 	}
 	return each(v.machines(), func(m *machine) error { return v.tell(ctx, m, wire.Remove) })
 }

@@ -55,7 +55,7 @@ func (v *volume) writeOnFullDisks(ctx context.Context) error {
 	if err := v.goAlone(ctx); err != nil {
 		return err
 	}
-	if err := v.finish(ctx); err != nil {
+	if err := finish(ctx, v); err != nil {
 		return err
 	}
 	return each(v.machines(), func(m *machine) error { return m.do(ctx, "rm %s/filler; sync -f %[1]s", v.stateDir) })

@@ -30,7 +30,7 @@ func fullMachine(ctx context.Context, p *pair) error {
 	if err := each(p.machines(), func(m *machine) error { return m.do(ctx, "systemctl stop hog") }); err != nil {
 		return err
 	}
-	return each(volumes, func(v *volume) error { return v.finish(ctx) })
+	return finish(ctx, volumes...)
 }
 
 // watchAll watches the volumes until the time of pressure is over, or one of them fails.

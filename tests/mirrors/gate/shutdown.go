@@ -93,7 +93,7 @@ func shutDown(ctx context.Context, p *pair, e ending, volumes []*volume) error {
 	if err := own.startWriters(ctx, wire.Buffered); err != nil { // the flushed writer would write lost records again
 		return err
 	}
-	return each(volumes, func(v *volume) error { return v.finish(ctx) })
+	return finish(ctx, volumes...)
 }
 
 // rejoin checks the second copy before the join, which would hide a loss.

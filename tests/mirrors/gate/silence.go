@@ -51,7 +51,7 @@ func silentPeer(ctx context.Context, p *pair) error {
 		if err := v.checkSecond(ctx); err != nil {
 			return err
 		}
-		return v.finish(ctx)
+		return finish(ctx, v)
 	})
 }
 

@@ -39,6 +39,7 @@ func (v *volume) join(ctx context.Context) error {
 // steer takes the daemon's next step towards two current copies. It fails if the primary's process has ended.
 func (v *volume) steer(ctx context.Context) error {
 	status, err := v.call(ctx, v.primary, wire.Status)
+	v.hasHung = v.hasHung || status.Hangs
 	switch {
 	case err != nil:
 		return err

@@ -24,6 +24,7 @@ type volume struct {
 	current      bool   // the second copy
 	mayBreak     bool   // a broken link leads to a new join, and is no failure
 	breaks       int
+	hasHung      bool  // see mirror.Status.Hangs
 	sent         int64 // bytes of the last join
 	acknowledged int   // records that each current copy must have
 }
