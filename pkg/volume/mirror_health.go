@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -23,6 +24,11 @@ type MirrorCramped struct {
 	Hostname string // of a node whose disk lacks the room
 }
 
+// ActualSize returns the size that a mirror has, or is about to get. It is less than m.Size while a growth waits for room.
+func ActualSize(snap *api.Snapshot, m *api.Mirror) int64 {
+	return cmp.Or(healthOf(snap, m).Cramped.Size, m.Size)
+}
+
 // HealthRecord is a MirrorHealth, with the ID and the epoch of the mirror that it is about.
 type HealthRecord struct {
 	Mirror string
@@ -33,14 +39,14 @@ type HealthRecord struct {
 // HealthRecords has a record for each mirror whose MirrorHealth is not zero, by the name of its volume.
 var HealthRecords = api.RecordKind[HealthRecord]{Name: "mirror health", Shared: true}
 
-// healthOf returns the health of a mirror. Only the damage outlasts an epoch.
+// healthOf returns the health of a mirror. Only the damage and a lack of room outlast an epoch.
 func healthOf(snap *api.Snapshot, m *api.Mirror) MirrorHealth {
 	stored, _ := HealthRecords.Get(snap, m.Volume) // no decision about the data depends on it
 	switch {
 	case stored == nil || stored.Mirror != m.ID:
 		return MirrorHealth{}
 	case stored.Epoch != m.Epoch:
-		return MirrorHealth{Damage: stored.Damage}
+		return MirrorHealth{Damage: stored.Damage, Cramped: stored.Cramped}
 	}
 	return stored.MirrorHealth
 }

@@ -171,7 +171,7 @@ func (c *catalog) checkMirrorAllowsRemoval(one *volumeCopy, withOthers bool) err
 
 // checkFits refuses a backup that is too large for its volume's mirror.
 func (p *preparation) checkFits(name string, b *api.VolumeBackup) error {
-	if m := p.records.Mirror(name); m != nil && b.DiskBytes > volume.MirrorCapacity(m.Size) {
+	if m := p.records.Mirror(name); m != nil && b.DiskBytes > volume.MirrorCapacity(volume.ActualSize(p.snap, m)) {
 		return api.Errorf(api.CodeConflict, "the backup of %s had %s, which do not fit into its mirror: raise x-orch.size and deploy first", name, overview.Bytes(b.DiskBytes))
 	}
 	return nil

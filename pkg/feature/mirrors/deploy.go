@@ -90,13 +90,13 @@ func addMirror(p *change.Plan, stack string, spec api.MirrorSpec) error {
 		if len(homes) > 0 {
 			p.Warn("volume %s becomes mirrored: its tasks stop while %s copies the data. The plain data stays there, as the volume %[1]s_plain-DATE", name, homes[0])
 		}
-	case m.Made && spec.Size < actualSize(snap, m):
+	case m.Made && spec.Size < volume.ActualSize(snap, m):
 		return api.Errorf(api.CodeConflict, "volume %s has the size %s, and cannot shrink to %s: keep its size. Or make it plain with `orch volume unmirror %[1]s`, and deploy again",
-			name, overview.Bytes(actualSize(snap, m)), overview.Bytes(spec.Size))
+			name, overview.Bytes(volume.ActualSize(snap, m)), overview.Bytes(spec.Size))
 	}
 	m.MirrorSpec = spec
 	if volume.IsMounted(m) && m.Mounted != spec && !growsInUse(snap, m) {
-		p.Warn("volume %s changes its size or flush: its tasks restart", name)
+		p.Warn("volume %s is mounted again with its new settings: its tasks restart", name)
 	}
 	m.Faults = nil
 	put, err := api.Mirrors.Put(snap, name, m)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/mirror"
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
@@ -21,11 +22,6 @@ func onlyResizes(m *api.Mirror) bool {
 	return volume.IsMounted(m) && m.Mounted.Size != m.Size && m.Mounted.SelfFlush == m.SelfFlush
 }
 
-// actualSize returns the size that a mirror has, or is about to get.
-func actualSize(snap *api.Snapshot, m *api.Mirror) int64 {
-	return cmp.Or(volume.StatusOf(snap, m).Cramped.Size, m.Size)
-}
-
 // claimSize enlarges the image, and goes on alone. The next steps have the process grow, and join the second copy at the new size.
 func (c *localCopy) claimSize(ctx context.Context, m *api.Mirror) error {
 	c.enlarge(ctx, m)
@@ -36,60 +32,81 @@ func (c *localCopy) claimSize(ctx context.Context, m *api.Mirror) error {
 	return c.GoAlone(claimed.Epoch)
 }
 
-// enlarge gives the image the mirror's size, unless a disk is known to lack the room.
+// mayRetryGrowth reports whether a mirror could not grow, and the next attempt is due.
+func (c *localCopy) mayRetryGrowth(m *api.Mirror) bool {
+	return m.Mounted == m.MirrorSpec && c.Size() < m.Size && time.Since(c.primary.triedToGrow) >= growthRetry
+}
+
+// enlarge gives the image the mirror's size, or else notes which node lacks the room.
 func (c *localCopy) enlarge(ctx context.Context, m *api.Mirror) {
-	if c.Size() < m.Size {
-		c.enlargeWithin(m, cmp.Or(c.roomOfSecond(ctx, m), m.Size))
-	}
-}
-
-// enlargeLate repeats a failed enlarge when that is due. It needs the second node's answer: a reboot there is no reason to grow.
-func (c *localCopy) enlargeLate(ctx context.Context, m *api.Mirror) {
-	if c.Size() >= m.Size || time.Since(c.primary.triedToGrow) < growthRetry {
+	if c.Size() >= m.Size {
+		c.primary.lacksRoom = ""
 		return
 	}
-	c.primary.triedToGrow = time.Now()
-	if m.Second.Node == "" {
-		c.enlargeWithin(m, m.Size)
-	} else if largest := c.roomOfSecond(ctx, m); largest > 0 {
-		c.enlargeWithin(m, largest)
+	full := c.fullPartner(ctx, m)
+	if full == "" {
+		if err := c.Reserve(m.Size); err != nil {
+			full = m.Primary.Hostname
+			if full != c.primary.lacksRoom {
+				c.Log.Warn("a mirror cannot grow", "volume", c.Name, "err", err)
+			}
+		}
 	}
+	c.primary.lacksRoom, c.primary.triedToGrow = full, time.Now()
 }
 
-// enlargeWithin enlarges the image if the second copy can follow, and otherwise notes which node is in the way.
-func (c *localCopy) enlargeWithin(m *api.Mirror, largestSecond int64) {
-	if largestSecond < m.Size {
-		c.primary.lacksRoom = m.Second.Hostname
-		return
+// fullPartner returns the hostname of another node whose copy could not follow a growth, or "". A silent node counts
+// only if it was full before: a volume that fills up must be able to grow while a node is away.
+func (c *localCopy) fullPartner(ctx context.Context, m *api.Mirror) string {
+	var second peerResponse
+	if volume.IsReady(c.View(), m.Second.Node) {
+		second, _ = c.askSecond(ctx, m, peerRequest{AsksRoom: true})
 	}
-	if err := c.Reserve(m.Size); err != nil && c.primary.lacksRoom != m.Primary.Hostname {
-		c.primary.lacksRoom = m.Primary.Hostname
-		c.Log.Warn("a mirror cannot grow", "volume", c.Name, "err", err)
+	if second.Largest != nil {
+		if *second.Largest < m.Size {
+			return m.Second.Hostname
+		}
+		return ""
 	}
+	wasFull := c.lastFull(m)
+	for _, n := range c.View().Nodes {
+		if n.Hostname == wasFull && n.ID != c.Node {
+			return wasFull
+		}
+	}
+	return ""
 }
 
-// roomOfSecond returns the largest size that the second copy could have; 0 if its node does not tell.
-func (c *localCopy) roomOfSecond(ctx context.Context, m *api.Mirror) int64 {
-	if !volume.IsReady(c.View(), m.Second.Node) {
-		return 0
-	}
-	second, _ := c.askSecond(ctx, m, peerRequest{AsksRoom: true})
-	return second.Largest
+// lastFull returns the hostname of the node that has lacked room at the last attempt, also that of an earlier primary or daemon.
+func (c *localCopy) lastFull(m *api.Mirror) string {
+	return cmp.Or(c.primary.lacksRoom, volume.StatusOf(c.View(), m).Cramped.Hostname)
 }
 
-// largestCopy answers roomOfSecond.
-func (k *Keeper) largestCopy(name string) int64 {
+// largestCopy returns the size to which the node's copy of a volume could grow; nil if that is unknown.
+// If several mirrors wait for the same room, they get it in the order of their names.
+func (k *Keeper) largestCopy(name string) *int64 {
+	view := k.View()
 	room, err := k.Machine.Room()
-	if err != nil || !isDirectoryName(name) {
-		return 0
+	if err != nil || view == nil || !isDirectoryName(name) {
+		return nil
 	}
-	return k.Machine.Volume(name).Size() + max(room, 0)
+	all, _ := api.Mirrors.All(view) // the steps report the error
+	for _, m := range api.Sorted(all) {
+		isHere := m.Primary.Node == k.Node || m.Second.Node == k.Node
+		if !isHere || m.Volume >= name {
+			continue
+		}
+		if need := m.Size - k.Machine.Volume(m.Volume).Size(); need > 0 && need <= room {
+			room -= need
+		}
+	}
+	return new(k.Machine.Volume(name).Size() + max(room, 0))
 }
 
-// cramped describes a growth that has failed, for the primary's report.
-func (c *localCopy) cramped(m *api.Mirror) volume.MirrorCramped {
-	if c.Size() >= m.Mounted.Size {
+// cramped describes a growth that waits for room. A process of version 0.4 grows only by a mount, so it waits for nothing.
+func (c *localCopy) cramped(m *api.Mirror, process mirror.Status) volume.MirrorCramped {
+	if c.Size() >= m.Mounted.Size || !process.Marks {
 		return volume.MirrorCramped{}
 	}
-	return volume.MirrorCramped{Size: c.Size(), Hostname: cmp.Or(c.primary.lacksRoom, m.Primary.Hostname)}
+	return volume.MirrorCramped{Size: c.Size(), Hostname: cmp.Or(c.lastFull(m), m.Primary.Hostname)}
 }

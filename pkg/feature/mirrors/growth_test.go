@@ -65,16 +65,54 @@ func TestOlderProcessGrowsByAMount(t *testing.T) {
 	w.has("data", "a>b next:b")
 }
 
-// A typing error must not stay for good: the advice leads back to the size that the images have.
-func TestFailedGrowthCanBeTakenBack(t *testing.T) {
-	w := newWorld(t, "data")
-	before := w.mirror("data").Size
+// failToGrow doubles the size of the mirror "data", for which b lacks the room. It returns the size that stays.
+func (w *world) failToGrow() (before int64) {
+	before = w.mirror("data").Size
 	w.redeploy(double)
 	w.does("data", "a", volume.Mount)
 	w.does("data", "a", volume.EndJoin)
 	w.reports(func(s *volume.MirrorStatus) {
 		s.Total, s.Cramped = before-64<<20, volume.MirrorCramped{Size: before, Hostname: "b"}
 	})
+	return before
+}
+
+func TestRestoreNeedsNoRoomForAFailedGrowth(t *testing.T) {
+	w := newWorld(t, "data")
+	before := w.failToGrow()
+	dropped := w.mirror("data")
+	dropped.Order, dropped.Second = api.MirrorDrop, api.MirrorSide{}
+	w.commit(api.Mirrors.Put(w.snap, "data", dropped))
+	w.lead()
+	if m := w.mirror("data"); m.ID == dropped.ID || m.Size != before {
+		t.Errorf("the mirror for the restored files is %+v", m)
+	}
+}
+
+// The daemon is new, so only the record says that the silent node was full.
+func TestSilenceOfAFullNodeStartsNoGrowth(t *testing.T) {
+	d := newDesk(newWorld(t, "data"), "a")
+	d.failToGrow()
+	d.set(func(n *api.Node) { n.State = api.NodeDown }, "b")
+	d.does("data", "a", volume.GoAlone)
+	if full := d.local.fullPartner(t.Context(), d.mirror("data")); full != "b" {
+		t.Errorf("the growth waits for %q", full)
+	}
+}
+
+func TestTwoMirrorsDoNotCountOnTheSameRoom(t *testing.T) {
+	d := newDesk(newWorld(t, "data", "files"), "b")
+	size := d.mirror("data").Size
+	d.local.Machine.Room = func() (int64, error) { return size * 3 / 2, nil }
+	if data, files := *d.local.largestCopy("data"), *d.local.largestCopy("files"); data < size || files >= size {
+		t.Errorf("the copies may grow to %d and %d MiB", data>>20, files>>20)
+	}
+}
+
+// A typing error must not stay for good: the advice leads back to the size that the images have.
+func TestFailedGrowthCanBeTakenBack(t *testing.T) {
+	w := newWorld(t, "data")
+	before := w.failToGrow()
 	w.tells("volume-filling", "the disk of b lacks the room", "size: 1024m")
 	if w.redeploy(func(s *api.MirrorSpec) { s.Size = before }) || w.mirror("data").Order != "" {
 		t.Error("the tasks restart")

@@ -37,7 +37,7 @@ type peerResponse struct {
 	Refusal string
 	Resync  bool          `json:",omitempty"` // the offer is accepted
 	Tokens  mirror.Tokens `json:",omitzero"`  // for AsksTokens
-	Largest int64         `json:",omitempty"` // for AsksRoom: the size that the copy could grow to
+	Largest *int64        `json:",omitempty"` // for AsksRoom: the size that the copy could grow to
 }
 
 // purpose returns what the connection of a request with a Link is used for.

@@ -72,6 +72,7 @@ func (w Waits) Plan(snap *api.Snapshot, now time.Time, newID func() string) (cha
 				delete(p.mirrors, m.Volume)
 				continue
 			}
+			m.Size = volume.ActualSize(snap, m) // a size that waits for room would keep the tasks down
 			*m = api.Mirror{MirrorSpec: m.MirrorSpec, Stack: m.Stack, Cluster: snap.Cluster.Epoch}
 		}
 		if m.ID == "" {

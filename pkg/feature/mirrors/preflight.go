@@ -70,7 +70,7 @@ func preflight(ctx context.Context, m *feature.Manager, req *api.DeployRequest) 
 			plain.Names = append(plain.Names, spec.Volume)
 			needRoom = append(needRoom, spec)
 		case spec.Size == records.Mirror(spec.Volume).Size: // a growth that waits for room holds up no other deploy
-		case spec.Size > actualSize(snap, records.Mirror(spec.Volume)):
+		case spec.Size > volume.ActualSize(snap, records.Mirror(spec.Volume)):
 			needRoom = append(needRoom, spec)
 		}
 	}
@@ -101,7 +101,7 @@ func judgeRoom(snap *api.Snapshot, specs []api.MirrorSpec, answers []api.Answer[
 	for _, spec := range specs {
 		name, need := spec.Volume, spec.Size
 		if records.IsMirrored(name) {
-			need -= actualSize(snap, records.Mirror(name))
+			need -= volume.ActualSize(snap, records.Mirror(name))
 		}
 		rank := func(n *nodeRoom) []int64 { return []int64{count(n.hasData(records, name)), n.Free} }
 		slices.SortStableFunc(nodes, func(a, b *nodeRoom) int { return slices.Compare(rank(b), rank(a)) })

@@ -46,7 +46,7 @@ type primaryState struct {
 func (p *primaryState) useMirror(id string) {
 	if p.mirror != id {
 		p.mirror = id
-		p.ended, p.invited, p.refused = 0, 0, ""
+		p.ended, p.invited, p.refused, p.lacksRoom = 0, 0, "", ""
 	}
 }
 
@@ -116,8 +116,8 @@ func (c *localCopy) whileMounted(ctx context.Context, m *api.Mirror, status mirr
 		}
 	}
 	canGrow := !unmounts && status.Marks
-	if canGrow && m.Mounted == m.MirrorSpec {
-		c.enlargeLate(ctx, m)
+	if canGrow && c.mayRetryGrowth(m) {
+		c.enlarge(ctx, m)
 	}
 	mustGrow := canGrow && status.Size < c.Size()
 	switch {

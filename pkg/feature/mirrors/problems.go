@@ -52,7 +52,7 @@ func (g *group) problemsOf(m *api.Mirror, now time.Time) (found []api.Problem) {
 	}
 	switch {
 	case status.Total == 0: // not reported yet
-	case actualSize(g.snap, m) < m.Size:
+	case volume.ActualSize(g.snap, m) < m.Size:
 		why := fmt.Sprintf("it could not grow to %s: the disk of %s lacks the room. It is %d%% full", overview.Bytes(m.Size), status.Cramped.Hostname, status.Used*100/status.Total)
 		add(api.ProblemVolumeFilling, why, fmt.Sprintf("free some space on %s, and the volume grows by itself. Or deploy with size: %dm again", status.Cramped.Hostname, status.Cramped.Size>>20))
 	case status.Used*100 >= status.Total*fillingPercent:

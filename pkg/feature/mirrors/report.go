@@ -38,9 +38,7 @@ func (c *localCopy) report(ctx context.Context, m *api.Mirror, process mirror.St
 	old := volume.StatusOf(c.View(), m)
 	next := withFindings(withProgress(old, process), m, process.Findings)
 	next.Obstacle, next.Hangs, next.MustRemount = obstacle, process.Hangs, !process.Marks
-	if process.Marks {
-		next.Cramped = c.cramped(m)
-	}
+	next.Cramped = c.cramped(m, process)
 	if p.overtaken.At.After(next.Damage.Overtaken.At) {
 		next.Damage.Overtaken = p.overtaken
 	}
@@ -130,7 +128,7 @@ func (c *localCopy) compareWithSecond(ctx context.Context, m *api.Mirror) (equal
 // isNews reports whether a status is worth a report. An older leader drops the health, and would get it again and again.
 func (c *localCopy) isNews(m *api.Mirror, old, next volume.MirrorStatus) bool {
 	isOlder := func(n *api.Node) bool { return !n.Info.Has(api.FeatureMirrorMarks) }
-	isUrgent := next.Hangs || next.MustRemount && onlyResizes(m)
+	isUrgent := next.Hangs || next.Cramped != old.Cramped || next.MustRemount && onlyResizes(m)
 	if !isUrgent && slices.ContainsFunc(c.View().Managers(), isOlder) {
 		next.MirrorHealth = old.MirrorHealth
 	}
