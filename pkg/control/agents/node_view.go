@@ -12,7 +12,7 @@ func commonView(c api.Change) api.Change {
 	case c.Cluster != nil:
 		view.Cluster = clusterView(c.Cluster)
 	case c.Node != nil:
-		view.Node = nodeView(c.Node)
+		view.Node = NodeView(c.Node)
 	case c.Network != nil:
 		n := c.Network
 		view.Network = &api.Network{
@@ -53,11 +53,12 @@ func authorityView(a api.Authority) api.Authority {
 	return view
 }
 
-func nodeView(n *api.Node) *api.Node {
+// NodeView returns what all nodes know about a node. Their decisions can rest on no other field.
+func NodeView(n *api.Node) *api.Node {
 	return &api.Node{
 		Meta: n.Meta, ID: n.ID, Hostname: n.Hostname, Role: n.Role, Availability: n.Availability, State: n.State, Absence: n.Absence,
 		Labels: n.Labels, Addr: n.Addr, APIPort: n.APIPort, GossipPort: n.GossipPort, Rebalance: n.Rebalance, Key: n.Key,
-		Info: api.NodeInfo{OS: n.Info.OS, Arch: n.Info.Arch, Encryption: n.Info.Encryption, MetricsAddr: n.Info.MetricsAddr},
+		Info: api.NodeInfo{OS: n.Info.OS, Arch: n.Info.Arch, Encryption: n.Info.Encryption, MetricsAddr: n.Info.MetricsAddr, Features: n.Info.Features},
 	}
 }
 

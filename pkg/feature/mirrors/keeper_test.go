@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/control/agents"
 	"github.com/orch-dev/orch/pkg/mirror"
 	"github.com/orch-dev/orch/pkg/volume"
 )
@@ -47,7 +48,7 @@ func (c deskCopy) Check(context.Context, mirror.Check) error {
 func newDesk(w *world, node api.NodeID) *desk {
 	d := &desk{world: w, dir: w.TempDir(), whileOpen: func() {}}
 	host := &mirror.Host{StateDir: filepath.Join(d.dir, "mirrors"), RunDir: filepath.Join(d.dir, "run")}
-	k := NewKeeper(Config{Node: node, Host: host, Engine: d, Log: slog.New(slog.DiscardHandler), View: func() *api.Snapshot { return w.snap }, Propose: d.judge})
+	k := NewKeeper(Config{Node: node, Host: host, Engine: d, Log: slog.New(slog.DiscardHandler), View: d.view, Propose: d.judge})
 	k.Machine.Volume = func(name string) Copy { return deskCopy{host.Volume(name), d} }
 	k.Machine.Free = func(string) (int64, error) { return 1 << 40, nil }
 	d.local = k.newLocalCopy("data")
@@ -58,6 +59,15 @@ func newDesk(w *world, node api.NodeID) *desk {
 		w.commit(nil, os.MkdirAll(filepath.Dir(d.content("data")), 0o700))
 	}
 	return d
+}
+
+// view hides the fields of nodes that a manager does not send.
+func (d *desk) view() *api.Snapshot {
+	var changes []api.Change
+	for _, n := range d.snap.Nodes {
+		changes = append(changes, api.Change{Node: agents.NodeView(n)})
+	}
+	return d.snap.With(changes)
 }
 
 func (d *desk) judge(_ context.Context, p *volume.Proposal) (*volume.Verdict, error) {
@@ -220,5 +230,19 @@ func TestFormerPrimaryKeepsItsCopyWhenItJoinsAgain(t *testing.T) {
 	d.step()
 	if d.local.Size() == 0 {
 		t.Error("the node has deleted one of the two current copies")
+	}
+}
+
+func TestPrimaryTakesNoCurrentNodeForAnOlderOne(t *testing.T) {
+	d := newDesk(newWorld(t, "data"), "a")
+	d.set(func(n *api.Node) { n.Role = api.RoleManager }, "b")
+	m := d.mirror("data")
+	if depth := d.local.depthOfCheck(m); depth != mirror.CheckMarked {
+		t.Errorf("the check before a mount is %q", depth)
+	}
+	var repaired volume.MirrorStatus
+	repaired.Damage.Repaired = volume.MirrorIncident{At: d.now, Hostname: "a"}
+	if !d.local.isNews(m, volume.MirrorStatus{}, repaired) {
+		t.Error("a repaired block is not reported")
 	}
 }

@@ -111,10 +111,11 @@ func judgeRoom(snap *api.Snapshot, specs []api.MirrorSpec, answers []api.Answer[
 				problems = append(problems, fmt.Sprintf("volume %s has %s of data on %s, and a mirror of the size %s holds %s: raise size",
 					name, overview.Bytes(n.Data[name]), n.hostname, overview.Bytes(spec.Size), overview.Bytes(capacity)))
 			}
-			n.Free -= need
-			if n.Free < 0 {
-				short = append(short, n.hostname+" lacks "+overview.Bytes(-n.Free))
+			if need > n.Free {
+				short = append(short, n.hostname+" lacks "+overview.Bytes(need-n.Free))
+				continue // the other mirrors are not to blame
 			}
+			n.Free -= need
 		}
 		if len(short) > 0 {
 			problems = append(problems, fmt.Sprintf("volume %s needs %s more on the disks of two nodes, but %s: free some space, or lower size", name, overview.Bytes(need), strings.Join(short, " and ")))

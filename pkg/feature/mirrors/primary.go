@@ -227,12 +227,7 @@ func (c *localCopy) mount(ctx context.Context, m *api.Mirror, note api.MirrorCop
 			return c.fail(ctx, m, err)
 		}
 	}
-	depth := mirror.CheckMount
-	// If a marked region is unreadable, the second copy is the better one. Beside an older version, no mark is ever cleared.
-	if c.secondMayTakeOver(m) && hasMarks(c.View(), m.Second.Node) {
-		depth = mirror.CheckMarked
-	}
-	if err := c.checkCopy(ctx, m, note, depth); err != nil {
+	if err := c.checkCopy(ctx, m, note, c.depthOfCheck(m)); err != nil {
 		return c.fail(ctx, m, err)
 	}
 	claimed, err := c.claim(ctx, m, volume.Proposal{Kind: volume.Mount, Mounted: m.MirrorSpec, Plain: c.primary.plain})
@@ -243,6 +238,15 @@ func (c *localCopy) mount(ctx context.Context, m *api.Mirror, note api.MirrorCop
 		return c.fail(ctx, claimed, err)
 	}
 	return nil
+}
+
+// depthOfCheck includes the marked regions if the second copy could replace an unreadable one. Beside an older
+// version, no mark is ever cleared, so that would take too long.
+func (c *localCopy) depthOfCheck(m *api.Mirror) mirror.Check {
+	if c.secondMayTakeOver(m) && hasMarks(c.View(), m.Second.Node) {
+		return mirror.CheckMarked
+	}
+	return mirror.CheckMount
 }
 
 // startPrimary gives the image its size, and starts the process that mounts it above the directory content.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/control/agents"
 	"github.com/orch-dev/orch/pkg/feature/mirrors"
 	"github.com/orch-dev/orch/pkg/volume"
 	"github.com/orch-dev/orch/pkg/wait"
@@ -149,14 +150,25 @@ func (l *leader) propose(ctx context.Context, from *machine, p *volume.Proposal)
 
 // inform keeps a node's view up to date.
 func (l *leader) inform(ctx context.Context, to *machine, view *atomic.Pointer[api.Snapshot], changed *wait.Signal) {
+	var sent *api.Snapshot
 	wait.Poll(ctx, 10*time.Millisecond, func() bool {
-		if snap := l.snap.Load(); snap != view.Load() && to.reachesLeader() && !l.absent.Load() {
+		if snap := l.snap.Load(); snap != sent && to.reachesLeader() && !l.absent.Load() {
 			if l.flaky.Load() && rand.N(4) == 0 {
 				wait.Sleep(ctx, rand.N(500*time.Millisecond))
 			}
-			view.Store(snap)
+			sent = snap
+			view.Store(viewOf(snap))
 			changed.Wake()
 		}
 		return false
 	})
+}
+
+// viewOf hides the fields of nodes that a real manager does not send.
+func viewOf(snap *api.Snapshot) *api.Snapshot {
+	var changes []api.Change
+	for _, n := range snap.Nodes {
+		changes = append(changes, api.Change{Node: agents.NodeView(n)})
+	}
+	return snap.With(changes)
 }
