@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
 
@@ -27,54 +26,13 @@ type marksHeader struct {
 	// Sealed is the image's modification time when its last process ended, in Unix nanoseconds. It is 0 while a
 	// process runs, and after a crash.
 	Sealed int64 `json:"sealed,omitempty"`
-}
-
-// parseTokens returns the tokens that hold for an image. Another program may have written to it, such as xfs_repair.
-func parseTokens(stored []byte, image fs.FileInfo) Tokens {
-	var header marksHeader
-	if err := json.Unmarshal(stored[:min(len(stored), noteSize)], &header); err != nil {
-		return Tokens{}
-	}
-	if header.Sealed != 0 && header.Sealed != image.ModTime().UnixNano() {
-		return header.givenUp()
-	}
-	return header.Tokens
-}
-
-// Tokens returns the copy's tokens. They are zero if they cannot be read.
-func (v *Volume) Tokens() Tokens {
-	image, err := os.Stat(v.image())
-	if note, _ := v.readNote(); err != nil || !note.KeepsMarks {
-		return Tokens{}
-	}
-	stored, _ := os.ReadFile(filepath.Join(v.dir, marksName))
-	return parseTokens(stored, image)
-}
-
-// dropUntrustedMarks drops marks that have outlived their image, or that an older version has ignored.
-func (v *Volume) dropUntrustedMarks() error {
-	if note, _ := v.readNote(); note.KeepsMarks && v.Size() > 0 {
-		return nil
-	}
-	return v.dropMarks()
-}
-
-// dropMarks must come before each change of the image that no process marks.
-func (v *Volume) dropMarks() error {
-	path := filepath.Join(v.dir, marksName)
-	err := os.Remove(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	return tree.SyncName(path)
+	Size   int64 `json:"size,omitempty"` // of the image; it may have grown since
 }
 
 // marks is the open file. Only one goroutine at a time may use its tokens, and only one its regions.
 type marks struct {
 	file    *os.File
+	image   disk
 	tokens  Tokens
 	regions regionSet
 }
@@ -90,11 +48,15 @@ func openMarks(image disk) (*marks, error) {
 	if err != nil {
 		return nil, err
 	}
+	own, err := file.Stat()
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
 	stored, err := io.ReadAll(file)
 	if err != nil {
 		stored = nil // a bad sector here only costs a comparison
 	}
-	m := &marks{file: file, tokens: parseTokens(stored, info), regions: stored[min(len(stored), bitsOffset):]}
+	m := &marks{file: file, image: image, tokens: parseHeaderOfMarks(stored).tokensFor(info, own), regions: stored[min(len(stored), bitsOffset):]}
 	if err := m.rewrite(info.Size(), len(stored) == 0); err != nil {
 		return nil, errors.Join(err, file.Close())
 	}
@@ -140,18 +102,21 @@ func (m *marks) setTokens(tokens Tokens) error {
 }
 
 // seal notes the image's modification time. Nothing may write to the image or to the marks any more.
-func (m *marks) seal(image disk) error {
-	if err := image.Sync(); err != nil {
+func (m *marks) seal() error {
+	if err := m.image.Sync(); err != nil {
 		return err
 	}
-	info, err := image.Stat()
+	info, err := m.image.Stat()
 	if err != nil {
 		return err
 	}
 	return m.storeHeader(marksHeader{Tokens: m.tokens, Sealed: info.ModTime().UnixNano()})
 }
 
-func (m *marks) storeHeader(header marksHeader) error {
+func (m *marks) storeHeader(header marksHeader) (err error) {
+	if header.Size, err = m.image.size(); err != nil {
+		return err
+	}
 	data, err := json.Marshal(header)
 	if err != nil {
 		return err

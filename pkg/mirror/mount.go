@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -46,9 +47,17 @@ func (p *primary) mount() (undo func(), _ error) {
 		return nil, err
 	}
 	if err := mountXFS(p.device, p.MountPoint, flags); err != nil {
+		if isDamage(err) { // no mark covers it, so the next join must compare everything
+			err = errors.Join(err, p.marks.setTokens(p.marks.tokens.givenUp()))
+		}
 		return nil, err
 	}
 	return boundWrites(p.device), nil
+}
+
+// isDamage reports whether XFS has refused a mount for the content of its device.
+func isDamage(err error) bool {
+	return errors.Is(err, unix.EUCLEAN) || errors.Is(err, unix.EBADMSG) || errors.Is(err, unix.EINVAL)
 }
 
 // startQuorum starts QEMU for an image of this size. It flushes first what an earlier QEMU has written: a new one

@@ -75,6 +75,7 @@ func Run(ctx context.Context, dir string) error {
 	})
 	if err = diskFault(p.openCopy()); err == nil {
 		defer p.seal()
+		go p.marks.keepTouching(life)
 		err = p.work(ctx, life)
 	}
 	if errors.As(err, new(fault)) {
@@ -116,7 +117,7 @@ func (p *process) seal() {
 	sealed := make(chan struct{})
 	go func() {
 		p.users.Wait()
-		_ = p.marks.seal(p.disk)
+		_ = p.marks.seal()
 		close(sealed)
 	}()
 	select {

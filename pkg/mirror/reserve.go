@@ -30,6 +30,11 @@ func (v *Volume) Reserve(size int64) error {
 }
 
 func (v *Volume) reserve(size int64) error {
+	if isCutShort := v.Size() < v.header().Size; isCutShort { // its old length would hide that
+		if err := v.dropMarks(); err != nil {
+			return err
+		}
+	}
 	if v.Size() == 0 {
 		if err := v.edit(imageName, avoidCopyOnWrite); err != nil {
 			return err

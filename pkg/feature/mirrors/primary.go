@@ -17,14 +17,15 @@ import (
 
 // primaryState only spares work: a daemon that starts without it does the same steps.
 type primaryState struct {
-	mirror   string // the ID of the mirror whose epochs these are
-	hadUsers bool   // tasks may still run on a mount that has ended
-	ended    uint64 // the epoch whose order to end is carried out, but not yet reported
-	invited  uint64 // the epoch of the last invitation
-	refused  string // why the second copy is of no use
-	joins    int    // since the last one that has lasted
-	lastJoin time.Time
-	spoiled  bool // the last join has failed because the primary could not read its own copy
+	mirror        string // the ID of the mirror whose epochs these are
+	hasMountPoint bool   // a mount has created the engine's volume, and may have failed since
+	hadUsers      bool   // tasks may still run on a mount that has ended
+	ended         uint64 // the epoch whose order to end is carried out, but not yet reported
+	invited       uint64 // the epoch of the last invitation
+	refused       string // why the second copy is of no use
+	joins         int    // since the last one that has lasted
+	lastJoin      time.Time
+	spoiled       bool // the last join has failed because the primary could not read its own copy
 
 	overtaken volume.MirrorIncident // for the next report
 
@@ -226,6 +227,7 @@ func (c *localCopy) mount(ctx context.Context, m *api.Mirror, note api.MirrorCop
 		if err := c.setAside(ctx, content); err != nil {
 			return c.fail(ctx, m, err)
 		}
+		c.primary.hasMountPoint = true
 	}
 	if err := c.checkCopy(ctx, m, note, c.depthOfCheck(m)); err != nil {
 		return c.fail(ctx, m, err)

@@ -138,16 +138,25 @@ func (c *localCopy) serveConnection(ctx context.Context, conn rpc.MirrorConn, re
 // stepDown unmounts the volume on a node that was the primary.
 func (c *localCopy) stepDown(ctx context.Context, note api.MirrorCopy) error {
 	if !note.Primary {
+		if c.primary.hasMountPoint {
+			c.dropMountPoint(ctx)
+		}
 		return nil
 	}
 	if err := c.unmount(ctx, note); err != nil {
 		return err
 	}
-	if err := c.removeMountPoint(ctx); err != nil { // no task can start with it
-		c.Log.Warn("cannot remove the engine's volume of a mirror", "volume", c.Name, "err", err)
-	}
+	c.dropMountPoint(ctx)
 	note.Primary = false
 	return c.SetNote(note)
+}
+
+// dropMountPoint only logs an error: no task can start with the volume that stays.
+func (c *localCopy) dropMountPoint(ctx context.Context) {
+	c.primary.hasMountPoint = false
+	if err := c.removeMountPoint(ctx); err != nil {
+		c.Log.Warn("cannot remove the engine's volume of a mirror", "volume", c.Name, "err", err)
+	}
 }
 
 // stepAsOther takes the next step of a node that is not the primary, or of any node while the copies are dropped.

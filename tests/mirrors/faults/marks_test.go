@@ -8,11 +8,13 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/mirror"
+	"github.com/orch-dev/orch/pkg/volume"
 )
 
 const mib = 1 << 20
@@ -174,6 +176,48 @@ func TestChangesWithoutMarks(t *testing.T) {
 	w.rejoin(func() { w.whileOff(second, func(*machine) { restore() }) })
 	if _, err := os.Stat(second.copyFile("previous.img")); err == nil {
 		t.Error("the previous image has outlived the join")
+	}
+}
+
+// A crash leaves no seal. Each rejoin checks that the copies are equal again.
+func TestChangesAfterACrash(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, options{selfFlush: true, twoMachines: true})
+	primary, second := w.sides()
+	overwrite := func(offset int64) {
+		f, err := os.OpenFile(second.image(), os.O_WRONLY, 0)
+		w.must(err)
+		_, err = f.WriteAt([]byte("damage"), offset)
+		w.must(errors.Join(err, f.Sync(), f.Close()))
+	}
+	afterCrash := func(change func()) {
+		w.awaitNoMarks()
+		w.rejoin(func() {
+			second.stopDaemon()
+			defer second.startDaemon()
+			w.must(second.volume().Clear(t.Context()))
+			change()
+		})
+	}
+	afterCrash(func() { w.must(os.Truncate(second.image(), 100*mib)) })
+	afterCrash(func() {
+		w.must(os.Chtimes(second.copyFile("marks"), time.Time{}, time.Now().Add(-5*time.Minute))) // the time of the crash
+		overwrite(api.MinMirrorSize - blockSize)
+	})
+
+	// Only a mount finds this damage. The last block stands for more of it, in a region that no mount marks.
+	w.rejoin(func() {
+		w.awaitNoMarks()
+		w.leader.absent.Store(true)
+		cutPower(0, primary)
+		overwrite(0)
+		overwrite(api.MinMirrorSize - blockSize)
+		w.leader.absent.Store(false)
+		w.await("a failed mount", func() bool { return volume.HasFailed(w.leader.record(), second.id) })
+		primary.boot()
+	})
+	if _, err := second.engine.VolumePath(t.Context(), volumeName); err == nil {
+		t.Error("the failed mount has left a volume in the engine")
 	}
 }
 
