@@ -25,8 +25,9 @@ const (
 	unplannedWait = 3 * time.Minute
 	failingWait   = 10 * time.Second
 
-	// failingMemory is how long after Waits.Failing a node gets no second wait of that kind.
-	failingMemory = 2 * time.Minute
+	// failingMemory is how long after Waits.Failing a node gets no second wait of that kind. It covers a link
+	// that breaks after each join, and not a second reboot.
+	failingMemory = 15 * time.Second
 	// overdueAfter: if a leader finds a wait that ended this long ago, the cluster was off or its clock has jumped.
 	overdueAfter = time.Minute
 )

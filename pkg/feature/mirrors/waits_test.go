@@ -197,6 +197,18 @@ func TestCopyIsReplacedAtOnce(t *testing.T) {
 	}
 }
 
+// Both times, a join fails before the lease of the node has ended.
+func TestSecondRebootHasItsOwnWait(t *testing.T) {
+	w := newWorld(t, "data")
+	w.joinFails("connection refused")
+	w.does("data", "a", volume.EndJoin)
+	w.pass(time.Minute)
+	w.joinFails("connection timed out")
+	w.has("data", "a>b next:b")
+	w.set(down, "b")
+	w.changesAfter(unplannedWait, "a>b next:b", "a>b next:c")
+}
+
 // The steps of "Reboot a node" in docs/on-call.md, for each node in turn. The third node never gets a copy.
 func TestRoundOfReboots(t *testing.T) {
 	for _, drains := range []bool{true, false} {
