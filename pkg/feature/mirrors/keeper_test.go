@@ -246,3 +246,11 @@ func TestPrimaryTakesNoCurrentNodeForAnOlderOne(t *testing.T) {
 		t.Error("a repaired block is not reported")
 	}
 }
+
+func TestFillCountsAsBegunWithItsFirstBytes(t *testing.T) {
+	process := mirror.Status{State: mirror.Filling}
+	process.Sent = 1 << 20
+	if status := withProgress(volume.MirrorStatus{}, process); status.Filled != 1 {
+		t.Errorf("the fill is at %d%%", status.Filled)
+	}
+}

@@ -81,8 +81,9 @@ func withProgress(status volume.MirrorStatus, process mirror.Status) volume.Mirr
 	if isResized || usedChange > process.Total/100 {
 		status.Used, status.Total = process.Used, process.Total
 	}
-	if process.State == mirror.Filling && process.Filled >= status.Filled+5 {
-		status.Filled = process.Filled
+	hasBegun := status.Filled == 0 && process.Sent > 0 // at 0%, users see why the last join has failed
+	if process.State == mirror.Filling && (hasBegun || process.Filled >= status.Filled+5) {
+		status.Filled = max(process.Filled, 1)
 	}
 	return status
 }
