@@ -89,3 +89,20 @@ func TestRestoreOfAMirrorThatFailsOverMeanwhile(t *testing.T) {
 	c.finish(restore)
 	c.lists("shop_data n1 current", "shop_data n2 old")
 }
+
+func TestMoveFailsIfItsTargetCannotMountTheMirror(t *testing.T) {
+	c := withOneMirroredCopy(t)
+	move := c.until(api.TransferInstalling, request(api.TransferMove, "n2"))
+	m := *volume.Read(c.snap()).Mirror("shop_data")
+	m.Primary, m.Second = api.MirrorSide{Node: "n2", Hostname: "n2"}, m.Primary
+	m.Current, m.Mounted = true, api.MirrorSpec{}
+	c.commit(api.Mirrors.Put(c.snap(), m.Volume, &m))
+	if waits, err := c.waitsForMirrors(move); !waits {
+		t.Errorf("the move does not wait for the mount: %v", err)
+	}
+	failure := volume.Proposal{Kind: volume.Fail, Why: "structure needs cleaning", Volume: m.Volume, Node: "n2", ID: m.ID, Epoch: m.Epoch}
+	c.commit(volume.PlanProposal(c.snap(), &failure, c.now.Add(time.Second)))
+	if waits, err := c.waitsForMirrors(move); waits || err == nil {
+		t.Errorf("after the failed mount, the move waits: %t, with %v", waits, err)
+	}
+}

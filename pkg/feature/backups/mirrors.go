@@ -43,8 +43,9 @@ func mirrorStep(snap *api.Snapshot, t *api.Transfer, v api.TransferVolume, m *ap
 	targetIsPrimary := m.Primary.Node == t.To
 	targetIsCurrent := m.Current && m.Second.Node == t.To
 	mustSwitch := v.Mirrored && !targetIsPrimary
+	mustMount := v.Mirrored && !volume.IsMounted(m) && volume.IsReady(snap, t.To) // if that fails, the mirror goes back
 	switch {
-	case mustSwitch && installs:
+	case installs && (mustSwitch || mustMount):
 		return "switching " + v.Name + " to " + t.ToName
 	case mustSwitch && !targetIsCurrent:
 		return fmt.Sprintf("filling a copy of %s on %s (%d%%)", v.Name, t.ToName, volume.StatusOf(snap, m).Filled)
