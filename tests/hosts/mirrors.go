@@ -60,7 +60,7 @@ func (t *trial) mirrors(ctx context.Context) error {
 		{"a new package restarts no copy and no task", d.reinstall},
 		{"needrestart restarts no copy and no task", d.needrestart},
 		{"the volume survives a restart of the primary's engine", d.onPrimary("systemctl restart docker")},
-		{"the volume survives the kill of the primary's unit", d.onPrimary("systemctl kill -s KILL 'orch-mirror-*'")},
+		{"the volume survives the kill of the primary's unit", d.onPrimary("systemctl kill --kill-who=main -s KILL 'orch-mirror-*'")},
 		{"a reboot of the primary stops the task before the mirror", d.rebootPrimary},
 		{"the volume survives a reboot of the second", func(ctx context.Context) error { return d.second.reboot(ctx) }},
 		{"the volume survives a reboot of all machines", func(ctx context.Context) error {

@@ -11,25 +11,25 @@ outdated() {
 	cp --remove-destination /usr/bin/sleep "/srv/$1"
 }
 
-# spares fails if needrestart changes a mirror's unit, or leaves another unit as it is.
+# spares fails if needrestart changes a mirror's unit, or leaves a new unit with the given name as it is.
 spares() {
-	outdated control
-	control=$(pid control) before=$(pid 'orch-mirror-*')
+	outdated "$1"
+	control=$(pid "$1") before=$(pid 'orch-mirror-*')
 	[ -n "$before" ]
 	needrestart -l -r a
 	[ "$(pid 'orch-mirror-*')" = "$before" ]
-	[ "$(pid control)" != "$control" ]
-	systemctl stop control
-	rm /srv/control
+	[ "$(pid "$1")" != "$control" ]
+	systemctl stop "$1"
+	rm "/srv/$1"
 }
 
 # The package's rule spares the units of an earlier version.
 outdated orch-mirror-earlier
-spares
+spares control-1
 systemctl stop orch-mirror-earlier
 rm /srv/orch-mirror-earlier
 
 # The units of this version need no rule.
 mv $rule /srv/rule
 trap 'mv /srv/rule $rule' EXIT
-spares
+spares control-2
