@@ -10,11 +10,16 @@ import (
 	"path/filepath"
 	"sync"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/orch-dev/orch/tests/mirrors/gate/wire"
 )
 
 // agent answers the host's requests on the virtio port, several at a time.
 func agent([]string) error {
+	if err := lockProgram(); err != nil {
+		return fmt.Errorf("lock %s: %w", self, err)
+	}
 	ports, _ := filepath.Glob("/dev/vport*")
 	if len(ports) != 1 {
 		return fmt.Errorf("want one virtio port, have %q", ports)
@@ -43,6 +48,25 @@ func agent([]string) error {
 		}
 		go func() { respond(answer(ctx, request)) }()
 	}
+}
+
+// lockProgram keeps the code of the agent, the writers and the hog in memory. An emulator translates each page again
+// that the kernel reads back, so without free memory the load and its measurement would stand still for minutes.
+func lockProgram() error {
+	f, err := os.Open(self)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	info, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	content, err := unix.Mmap(int(f.Fd()), 0, int(info.Size()), unix.PROT_READ, unix.MAP_SHARED)
+	if err != nil {
+		return err
+	}
+	return unix.Mlock(content)
 }
 
 func answer(ctx context.Context, request wire.Request) wire.Response {
