@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"os/exec"
@@ -192,8 +193,17 @@ func exchange(conn *net.UnixConn, req request, socket *os.File) ([]byte, error) 
 	if _, _, err := conn.WriteMsgUnix(data, rights, nil); err != nil {
 		return nil, err
 	}
+	return readResponse(conn)
+}
+
+// readResponse believes only a second end of file. Linux first looks for a packet, and then whether the other end has
+// closed. If the process answers and closes in between, the read reports the end although the response has arrived.
+func readResponse(conn io.Reader) ([]byte, error) {
 	response := make([]byte, maxMessage)
 	n, err := conn.Read(response)
+	if errors.Is(err, io.EOF) {
+		n, err = conn.Read(response)
+	}
 	if err != nil {
 		return nil, err
 	}
