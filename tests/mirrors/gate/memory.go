@@ -14,6 +14,11 @@ import (
 // fullMachine writes to two crossed mirrors while a hog on each machine takes the memory.
 func fullMachine(ctx context.Context, p *pair) error {
 	volumes := p.crossed(true)
+	for _, v := range volumes {
+		// An emulated CPU needs minutes to reclaim memory. The usual limits would break the links at once, and so would
+		// hide two mirrors that wait for each other.
+		v.patience.Silence, v.patience.Stall = hangLimit, hangLimit
+	}
 	if err := each(volumes, func(v *volume) error { return v.start(ctx) }); err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ type volume struct {
 	primary, second *machine
 	stateDir        string // on both machines
 	selfFlush       bool
+	patience        mirror.Patience
 
 	epoch        uint64
 	invited      uint64 // the epoch of the last invitation
@@ -42,7 +43,7 @@ func (p *pair) volume(primary, second *machine, selfFlush bool) *volume {
 	if selfFlush {
 		name = fmt.Sprint("self-", p.volumes)
 	}
-	return &volume{pair: p, name: name, primary: primary, second: second, stateDir: "/var/lib/mirrors", selfFlush: selfFlush}
+	return &volume{pair: p, name: name, primary: primary, second: second, stateDir: "/var/lib/mirrors", selfFlush: selfFlush, patience: mirror.DefaultPatience}
 }
 
 func (v *volume) machines() []*machine { return []*machine{v.primary, v.second} }
@@ -53,7 +54,7 @@ func (v *volume) image() string { return v.stateDir + "/" + v.name + "/disk.img"
 // call has a machine's agent take a step with its copy, in the present epoch.
 func (v *volume) call(ctx context.Context, m *machine, verb wire.Verb) (mirror.Status, error) {
 	response, err := m.ask(ctx, wire.Request{Call: &wire.Call{
-		Verb: verb, Volume: v.name, StateDir: v.stateDir, Epoch: v.epoch, SelfFlush: v.selfFlush, Second: v.second.address(),
+		Verb: verb, Volume: v.name, StateDir: v.stateDir, Epoch: v.epoch, SelfFlush: v.selfFlush, Patience: v.patience, Second: v.second.address(),
 	}})
 	if err != nil {
 		return response.Status, fmt.Errorf("%s %s on %s: %w", verb, v.name, m, err)

@@ -23,7 +23,7 @@ type localCopy struct {
 func newLocalCopy(call wire.Call) localCopy {
 	host := &mirror.Host{
 		StateDir: call.StateDir, RunDir: "/run/orch/mirrors",
-		Command: []string{wire.Orch, "run-mirror"}, UnitProgram: wire.Orch, Patience: mirror.DefaultPatience,
+		Command: []string{wire.Orch, "run-mirror"}, UnitProgram: wire.Orch, Patience: call.Patience,
 	}
 	return localCopy{host.Volume(call.Volume), call}
 }

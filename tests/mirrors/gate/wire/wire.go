@@ -30,6 +30,7 @@ type Call struct {
 	Volume, StateDir string
 	Epoch            uint64
 	SelfFlush        bool
+	Patience         mirror.Patience
 	Second           string // IP address of the second copy's machine
 }
 
