@@ -11,6 +11,10 @@ import (
 	"github.com/orch-dev/orch/tests/mirrors/gate/wire"
 )
 
+// boundDirtyPages limits the whole machine where the product cannot limit its device, as on Linux 6.1. A flush waits
+// behind the dirty pages, and an emulated machine without memory needs ten minutes for the usual amount.
+const boundDirtyPages = "test -e /sys/block/vda/bdi/strict_limit || echo 4194304 >/proc/sys/vm/dirty_bytes"
+
 // fullMachine writes to two crossed mirrors while a hog on each machine takes the memory.
 func fullMachine(ctx context.Context, p *pair) error {
 	volumes := p.crossed(true)
@@ -18,6 +22,9 @@ func fullMachine(ctx context.Context, p *pair) error {
 		// An emulated CPU needs minutes to reclaim memory. The usual limits would break the links at once, and so would
 		// hide two mirrors that wait for each other.
 		v.patience.Silence, v.patience.Stall = hangLimit, hangLimit
+	}
+	if err := each(p.machines(), func(m *machine) error { return m.do(ctx, boundDirtyPages) }); err != nil {
+		return err
 	}
 	if err := each(volumes, func(v *volume) error { return v.start(ctx) }); err != nil {
 		return err
