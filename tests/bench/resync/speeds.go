@@ -64,6 +64,11 @@ func reportSpeeds(ctx context.Context, out *figures.Report, dir string, rounds i
 	method := fmt.Sprintf("Medians of %d interleaved rounds; both copies on one disk, and linked over loopback", rounds)
 	out.Block("flush", method, printWithTargets(out, files))
 	out.Block("speeds", method, printWithTargets(out, blocks))
+	ages := s[lossAges][selfFlush]
+	losses := figures.Table{{"with `flush: self`", "median", "longest", "about"}}
+	losses.Add("age of the oldest file that a failover loses", figures.Duration(ages.At(0.5)), figures.Duration(ages.At(1)), "1 s")
+	method = fmt.Sprintf("%d kills of the primary, under a program that writes a small file every %v and never flushes", len(ages), fileInterval)
+	out.Block("losses", method, printWithTargets(out, losses))
 	return nil
 }
 
@@ -114,7 +119,7 @@ func runInside(ctx context.Context, dir string, rounds int) error {
 	if err := b.prepare(ctx); err != nil {
 		return err
 	}
-	for _, part := range []func(context.Context) error{b.measureBlocks, b.measureFiles} {
+	for _, part := range []func(context.Context) error{b.measureBlocks, b.measureFiles, b.measureLosses} {
 		err := part(ctx)
 		if err := errors.Join(err, b.stopPairs()); err != nil {
 			return err
