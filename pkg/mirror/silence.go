@@ -8,7 +8,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// probeInterval separates the keep-alive probes. An idle link hears nothing between two of them.
+// probeInterval is the time between keep-alive probes. A healthy link that is idle can be silent for this long.
 const probeInterval = time.Second
 
 var errSilent = errors.New("the other machine does not answer")
