@@ -10,6 +10,7 @@ import (
 )
 
 func TestTakeOverFrom03(t *testing.T)          { takeOverFrom(t, releases.Version03) }
+func TestTakeOverFrom04(t *testing.T)          { takeOverFrom(t, releases.Version04) }
 func TestTakeOverFromLastRelease(t *testing.T) { takeOverFrom(t, releases.Last) }
 
 // takeOverFrom lets this version take over from bpf/orch_bpfel.o of a release, one node after the other.

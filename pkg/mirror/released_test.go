@@ -15,7 +15,7 @@ import (
 )
 
 // mirroringReleases have left both copies of a mirror: see tests/released/README.md.
-var mirroringReleases = []string{released.Version04}
+var mirroringReleases = []string{released.Version04, released.Version05}
 
 // releasedCopies finds the copies in the directories of a release's two nodes.
 func releasedCopies(t *testing.T, commit string) (primary, second *Volume) {
@@ -52,6 +52,37 @@ func TestReleasedNotes(t *testing.T) {
 			if v.Size() != record.Size {
 				t.Errorf("%s has %d bytes, want %d", v.image(), v.Size(), record.Size)
 			}
+		}
+	}
+}
+
+// The marks of version 0.5 still hold, so a join after the upgrade compares only the marked regions.
+func TestReleasedMarks(t *testing.T) {
+	primary, second := releasedCopies(t, released.Version05)
+	if !primary.Tokens().Match(second.Tokens()) {
+		t.Errorf("the copies share no token: %+v and %+v", primary.Tokens(), second.Tokens())
+	}
+	written := newRegionSet(primary.Size())
+	for _, r := range []regionRange{{0, 0}, {80, 80}, {160, 194}, {224, 224}, {240, 240}} {
+		written.addRange(r)
+	}
+	for v, want := range map[*Volume]regionSet{primary: written, second: newRegionSet(second.Size())} {
+		tokens := v.Tokens()
+		image, err := os.Open(v.image())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer image.Close()
+		opened, err := openMarks(disk{image})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer opened.file.Close()
+		if opened.tokens != tokens {
+			t.Errorf("the process of %s starts with the tokens %+v, want %+v", v.dir, opened.tokens, tokens)
+		}
+		if diff := cmp.Diff(want, opened.regions); diff != "" {
+			t.Errorf("the marked regions in %s (-released +now):\n%s", v.dir, diff)
 		}
 	}
 }

@@ -53,6 +53,12 @@ var releasedStates = []struct {
 	{name: "cb3ba01"},
 	// One node after `orch cluster restore --rehearse`.
 	{name: "cb3ba01-rehearsal"},
+	// Format 8. All that cb3ba01 has, named lists with their rules, and a second mirror with each kind of trouble.
+	{name: "97ace29"},
+	// Two nodes, of which a round of reboots has taken one.
+	{name: "97ace29-reboot"},
+	// One node after `orch cluster restore --rehearse`, with the record of a rewind.
+	{name: "97ace29-rehearsal"},
 }
 
 // TestUpgrade opens every release's state twice: as the release wrote it, and as this version
@@ -84,6 +90,7 @@ func TestReleasedBackup(t *testing.T) {
 	for name, format := range map[string]api.Format{
 		"da97939": api.FormatRoutes, "12b7936-format4": api.FormatAccess, "12b7936": api.FormatRecords,
 		"cb3ba01-format6": api.FormatRules, "cb3ba01": api.FormatMirrors, "cb3ba01-rehearsal": api.FormatRecords,
+		"97ace29": api.FormatLists, "97ace29-reboot": api.FormatRecords, "97ace29-rehearsal": api.FormatRecords,
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, err := os.Open(released.File(t, name+".backup"))

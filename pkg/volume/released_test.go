@@ -9,4 +9,6 @@ import (
 func TestReleasedRecords(t *testing.T) {
 	released.ReadRecords(t, volumeRecords)
 	released.ReadRecords(t, StatusRecords)
+	released.ReadRecords(t, HealthRecords)
+	released.ReadRecords(t, rewindRecords)
 }

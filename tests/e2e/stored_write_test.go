@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/backup"
@@ -44,14 +46,15 @@ func writeCluster(t *testing.T, commit, program string) {
 	c.run(t, "n1", "cluster", "update", "--lease", "30s")
 	c.useShopImages(t)
 
-	c.fillStore(t, commit) // first, because the images of the other stacks are missing where the store is restored
+	c.keepReboot(t, commit) // while no task holds a reboot back
+	c.fillStore(t, commit)  // early, because the images of the other stacks are missing where the store is restored
 
 	c.secret(t, "token", "a secret")
 	c.deployStored(t, "site")
 	c.addRules(t)
-	c.keepState(t, commit+"-format6")
-
 	c.keepMirror(t, commit)
+	c.troubleMirror(t)
+	c.addLists(t)
 	c.addSettings(t)
 	c.addDockerRecords(t)
 	c.beginSlowWork(t)
@@ -71,6 +74,55 @@ func writeRehearsal(t *testing.T, commit, program string) {
 	c.keepState(t, commit+"-rehearsal")
 }
 
+// keepReboot keeps a state in which a round of reboots has taken n2. The command needs ssh, so this makes its calls.
+func (c *cluster) keepReboot(t *testing.T, commit string) {
+	t.Helper()
+	node := api.NodeID(strings.TrimSpace(c.run(t, "n1", "node", "inspect", "--format", "{{.ID}}", "n2")))
+	take := func(step api.RebootStep) {
+		await(t, patience, "the step "+string(step)+" of a reboot", func() error {
+			req := &api.RebootRequest{Run: "run", Job: "job", Step: step, Node: node, Boot: "boot"}
+			progress, err := query(t.Context(), c, "n1", api.CallReboot, req)
+			if progress.Waiting != "" {
+				return errors.New(progress.Waiting)
+			}
+			return err
+		})
+	}
+	take(api.RebootTake)
+	c.keepState(t, commit+"-reboot")
+	take(api.RebootGiveBack)
+	take(api.RebootFinish)
+}
+
+// addLists adds two named lists, and rules that use one of them.
+func (c *cluster) addLists(t *testing.T) {
+	t.Helper()
+	set := func(ranges string, args ...string) {
+		if out, err := c.given(t, "n1", ranges, append([]string{"net", "list", "set"}, args...)...); err != nil {
+			t.Fatalf("%v\n%s", err, out)
+		}
+	}
+	set("10.201.0.0/24\n2001:db8::/32\n", "office", "-")
+	set("203.0.113.128/25\n", "bans", "-", "--block")
+	c.deployStored(t, "lists")
+}
+
+// troubleMirror adds a mirror that has switched its primary, cannot grow, and lacks an image on its second node.
+func (c *cluster) troubleMirror(t *testing.T) {
+	t.Helper()
+	const volume = "troubled_tables"
+	c.deployStored(t, "troubled", "--resolve-image", "never")
+	_, second := c.awaitMirrors(t, "n1", volume)
+	c.run(t, "n1", "volume", "move", "--yes", volume, "--node", second)
+	primary, _ := c.awaitMirrors(t, "n1", volume)
+
+	largestFile := unix.Rlimit{Cur: 350 << 20, Max: unix.RLIM_INFINITY} // has the effect of a full disk
+	mustDo(t, unix.Prlimit(c.Status(c.find(primary)).PID, unix.RLIMIT_FSIZE, &largestFile, nil))
+	defer c.Setenv("SIZE", "400m")()
+	c.deployStored(t, "troubled", "--resolve-image", "never", "--detach")
+	c.awaitRecords(t, "mirror failover", "mirror health", "mirror image fault", "mirror wait", "mirror with synced directories")
+}
+
 // addRules adds rules of the network, blocks, and a call that the managers remember.
 func (c *cluster) addRules(t *testing.T) {
 	t.Helper()
@@ -82,7 +134,7 @@ func (c *cluster) addRules(t *testing.T) {
 	c.awaitRecords(t, "calls")
 }
 
-// keepMirror fills a mirrored volume, and keeps both copies and a listing of the files.
+// keepMirror fills a mirrored volume, and keeps both copies with their marks, and a listing of the files.
 func (c *cluster) keepMirror(t *testing.T, commit string) {
 	t.Helper()
 	c.deployStored(t, "mirrored")
@@ -148,7 +200,7 @@ func (c *cluster) addSettings(t *testing.T) {
 	client := lab.ClientAddr.String()
 	c.secret(t, "dns", `{"Nameserver": "`+client+`:53", "TSIGKey": "orch", "TSIGSecret": "c2VjcmV0", "TSIGAlgorithm": "hmac-sha256"}`)
 	for _, command := range []string{
-		"cluster update --ui --trusted-proxies " + client + "/32 --http-email ops@example.com --http-dns example.com=rfc2136:dns",
+		"cluster update --ui --trusted-proxies " + client + "/32,list:office,lists_tunnel --http-email ops@example.com --http-dns example.com=rfc2136:dns",
 		"ui --link --role viewer",
 		"join-token worker --rotate",
 		"user add alice --role admin -o -",

@@ -24,7 +24,9 @@ import (
 )
 
 // releasedVersions has the version numbers of the commits from which clusters are upgraded.
-var releasedVersions = map[string]string{released.Version01: "0.1", released.Version02: "0.2", released.Version03: "0.3", released.Version04: "0.4"}
+var releasedVersions = map[string]string{
+	released.Version01: "0.1", released.Version02: "0.2", released.Version03: "0.3", released.Version04: "0.4", released.Version05: "0.5",
+}
 
 const (
 	upgrade     = "upgrade" // the stack
@@ -36,6 +38,7 @@ const (
 func TestUpgrade(t *testing.T)         { testUpgrade(t, released.Version01, 4) }
 func TestUpgradeFrom02(t *testing.T)   { testUpgrade(t, released.Version02, 3) }
 func TestUpgradeFrom03(t *testing.T)   { testUpgrade(t, released.Version03, 3) }
+func TestUpgradeFrom04(t *testing.T)   { testUpgrade(t, released.Version04, 3) }
 func TestUpgradeFromLast(t *testing.T) { testUpgrade(t, released.Last, 3) }
 
 // testUpgrade upgrades a running cluster from a released version node by node, with a

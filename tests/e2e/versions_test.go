@@ -33,6 +33,9 @@ var newerKeys = []struct{ key, since, service, rest string }{
 	{key: "limit", since: "0.4", service: "ports: ['81:80'], x-orch: {limit: {connections: 1/s}}"},
 	{key: "rate", since: "0.4", service: "x-orch: {http: {host: a.test, port: 80, rate: 1/s}}"},
 	{key: "port's `allow`", since: "0.4", service: "ports: [{target: 80, x-orch: {allow: [192.0.2.0/24]}}]"},
+	{key: "x-orch.eject", since: "0.5", service: "x-orch: {eject: false}"},
+	{key: "x-orch.slow_start", since: "0.5", service: "x-orch: {slow_start: 30s}"},
+	{key: "`internet`", since: "0.5", service: "x-orch: {reach: [internet]}"},
 	{key: "triggers", since: "0.3", service: "init: true", rest: "jobs: {nightly: {image: none, triggers: {schedule: ['0 3 * * *']}}}"},
 }
 

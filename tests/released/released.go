@@ -15,12 +15,13 @@ const (
 	Version02 = "da97939"
 	Version03 = "12b7936"
 	Version04 = "cb3ba01"
+	Version05 = "97ace29"
 
-	Last = Version04
+	Last = Version05
 )
 
 // Recorded are the releases that have left a state with all their features, a store, and their eBPF programs.
-var Recorded = []string{Version03, Version04}
+var Recorded = []string{Version03, Version04, Version05}
 
 // Hold checks that today's facts include each line of a file. With ORCH_RELEASE, it first adds today's facts to the file.
 func Hold(t *testing.T, file string, today []string) {

@@ -13,10 +13,13 @@ import (
 )
 
 // The last release's state has everything that the release could store: each kind of record, each class of file,
-// each kind of object, and an entry in each list of the cluster. Only the mark of a rehearsal needs a state of its own.
+// each kind of object, and an entry in each list of the cluster. Only a rehearsal and a reboot need states of their own.
 func TestStoredStateLacksNothing(t *testing.T) {
 	snap, names := Objects(t, Last), string(read(t, namesFile))
-	records := slices.Concat(api.Sorted(snap.Records), api.Sorted(Objects(t, Last+"-rehearsal").Records))
+	records := api.Sorted(snap.Records)
+	for _, special := range []string{"-rehearsal", "-reboot"} {
+		records = append(records, api.Sorted(Objects(t, Last+special).Records)...)
+	}
 	for _, kind := range lines(t, recordsFile) {
 		if !slices.ContainsFunc(records, func(r *api.Record) bool { return r.Kind == kind }) {
 			t.Errorf("the state has no %s record", kind)
@@ -53,6 +56,7 @@ func TestReleasedRecords(t *testing.T) {
 	ReadRecords(t, api.Mirrors)
 	ReadRecords(t, api.Rehearsals)
 	ReadRecords(t, network.BlockRecords)
+	ReadRecords(t, network.ListRecords)
 	ReadRecords(t, api.RecordKind[api.FloatingAddress]{Name: network.FloatingKind})
 }
 

@@ -1,0 +1,12 @@
+package reboot
+
+import (
+	"testing"
+
+	"github.com/orch-dev/orch/tests/released"
+)
+
+func TestReleasedRecords(t *testing.T) {
+	released.ReadRecords(t, rounds)
+	released.ReadRecords(t, stops)
+}
