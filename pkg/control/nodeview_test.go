@@ -155,10 +155,14 @@ func TestWhoSeesWhat(t *testing.T) {
 		var all []byte
 		for _, procedure := range who.procedures {
 			for _, name := range []string{"blog_web", "other-node", "blog_web.1"} {
-				answer, _ := answerOf(deadline(t), who.client, procedure, map[string]any{
+				ctx := deadline(t)
+				answer, _ := answerOf(ctx, who.client, procedure, map[string]any{
 					"node": who.node, "task": "t1", "prepare": true, "plan": true, "after": before,
 					"class": api.ClassSecret, "file": "f1", "name": name, "stack": "", "image": "i",
 				}, map[string]int{api.ProcEvents: 2}[procedure]) // the first message has no events
+				if ctx.Err() != nil {
+					t.Fatalf("%s does not answer %s", procedure, who.name)
+				}
 				all = append(all, answer...)
 			}
 		}

@@ -42,6 +42,18 @@ func (t timetable) next(after time.Time) (first time.Time) {
 	return first
 }
 
+// nextUnfired is next without the times that have fired, as they may have before the clock was set back.
+func (t timetable) nextUnfired(after time.Time, fired []api.TimeSpan) time.Time {
+	for {
+		next := t.next(after)
+		span := spanOf(fired, next)
+		if next.IsZero() || span == nil {
+			return next
+		}
+		after = span.To
+	}
+}
+
 // fire is a scheduled time that has come.
 type fire struct {
 	due   time.Time // zero: none
@@ -66,10 +78,7 @@ func advance(c api.Calendar, schedules []api.Schedule, now time.Time) (api.Calen
 	if !f.due.IsZero() {
 		c.Fired = withFired(c.Fired, table, f.due)
 	}
-	c.Schedules, c.Since, c.Next = schedules, now, table.next(now)
-	for span := spanOf(c.Fired, c.Next); span != nil; span = spanOf(c.Fired, c.Next) {
-		c.Next = table.next(span.To)
-	}
+	c.Schedules, c.Since, c.Next = schedules, now, table.nextUnfired(now, c.Fired)
 	return c, f
 }
 

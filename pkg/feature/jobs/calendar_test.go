@@ -9,6 +9,16 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
+// The zero time stands for "never", also if a stored span contains it.
+func TestAdvanceWithoutSchedules(t *testing.T) {
+	now := time.Date(2027, 1, 1, 10, 0, 0, 0, time.UTC)
+	fired := []api.TimeSpan{{}}
+	got, f := advance(api.Calendar{Schedules: []api.Schedule{{Cron: "@hourly"}}, Fired: fired}, nil, now)
+	if diff := cmp.Diff(api.Calendar{Since: now, Fired: fired}, got); diff != "" || !f.due.IsZero() {
+		t.Errorf("%v fires; the calendar (-want +got):\n%s", f.due, diff)
+	}
+}
+
 // TestAdvance shows the calendar a series of clock readings, and compares the times that fire.
 func TestAdvance(t *testing.T) {
 	const layout = "02 15:04:05"
