@@ -6,6 +6,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/cilium/ebpf"
+
 	"github.com/orch-dev/orch/bpf"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/tests/need"
@@ -143,8 +145,10 @@ func clientSYN(from, to netip.Addr) []byte {
 // uplink is the loopback device, where test packets arrive.
 func loadedFor(t *testing.T, plan api.NetworkPlan) *Dataplane {
 	t.Helper()
-	return loadedWith(t, Config{MaxFlows: 8192, MaxSessions: 8192, MaxEndpoints: 64, MaxMembers: 64, MaxFrontends: 64, MaxBackends: 64}, plan)
+	return loadedWith(t, smallConfig, plan)
 }
+
+var smallConfig = Config{MaxFlows: 8192, MaxSessions: 8192, MaxEndpoints: 64, MaxMembers: 64, MaxFrontends: 64, MaxBackends: 64}
 
 // loadedWith is loadedFor with other sizes.
 func loadedWith(t *testing.T, cfg Config, plan api.NetworkPlan) *Dataplane {
@@ -154,6 +158,12 @@ func loadedWith(t *testing.T, cfg Config, plan api.NetworkPlan) *Dataplane {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return loadedFrom(t, cfg, spec, plan)
+}
+
+// loadedFrom is loadedWith for a spec that is prepared for cfg.
+func loadedFrom(t *testing.T, cfg Config, spec *ebpf.CollectionSpec, plan api.NetworkPlan) *Dataplane {
+	t.Helper()
 	set, err := openSet(t, spec)
 	if err != nil {
 		t.Fatal(err)
