@@ -9,9 +9,11 @@ import (
 )
 
 const (
-	// A healthcheck is first run firstProbe after the start, and then at growing intervals.
-	firstProbe = 50 * time.Millisecond
-	maxProbe   = 5 * time.Second
+	// A healthcheck is first run firstProbe after the start. The intervals double up to steadyProbe, and later
+	// are an eighth of the task's age, up to maxProbe. So a slow start gets only a little longer.
+	firstProbe  = 50 * time.Millisecond
+	steadyProbe = 250 * time.Millisecond
+	maxProbe    = 5 * time.Second
 	// The same for the question whether a task listens.
 	firstListen = 10 * time.Millisecond
 	maxListen   = 500 * time.Millisecond
@@ -123,9 +125,15 @@ func (r *taskRunner) healthy(ctx context.Context, t *api.Task, state api.Contain
 		}
 	}
 	if !healthy {
-		r.again = min(max(age, firstProbe), maxProbe)
+		r.again = probeInterval(age)
 	}
 	return healthy
+}
+
+// probeInterval returns the time until the next healthcheck of a task that has been starting for age.
+func probeInterval(age time.Duration) time.Duration {
+	doubled, steady := max(age, firstProbe), max(steadyProbe, age/8)
+	return min(doubled, steady, maxProbe)
 }
 
 // serves reports whether a task without a healthcheck is ready: it listens on its known ports.

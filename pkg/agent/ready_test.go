@@ -30,6 +30,36 @@ func TestEarlyHealth(t *testing.T) {
 	})
 }
 
+// A slow starter that listens at once is noticed 0.25 s late at most, or an eighth of its start.
+func TestSlowStarterIsNoticedSoon(t *testing.T) {
+	const second = time.Second
+	for start, want := range map[time.Duration]struct {
+		late   time.Duration
+		checks int
+	}{
+		1 * second:   {250 * time.Millisecond, 8},
+		4 * second:   {500 * time.Millisecond, 18},
+		14 * second:  {1750 * time.Millisecond, 28},
+		300 * second: {maxProbe, 90},
+	} {
+		m, c, began := newMachine(), newCluster(), time.Now()
+		now := began
+		m.listeners = listening("0.0.0.0:80")
+		a := New(Config{Links: m, Runtime: m, Now: func() time.Time { return now }, Log: slog.New(slog.DiscardHandler)})
+		a.view.Set(c.snap)
+		r := newTaskRunner(a, "a")
+		for !r.healthy(t.Context(), assigned("a", "n1"), api.ContainerState{}) {
+			now = now.Add(r.again)
+			if now.Sub(began) >= start {
+				m.healthyAfter = 1
+			}
+		}
+		if late := now.Sub(began) - start; late > want.late || m.probes > want.checks {
+			t.Errorf("a start of %v is noticed %v late, by %d checks; want at most %v and %d", start, late, m.probes, want.late, want.checks)
+		}
+	}
+}
+
 // listening returns listeners on addresses such as "0.0.0.0:80" and "[::]:53/udp".
 func listening(addrs ...string) (list []api.Listener) {
 	for _, text := range addrs {
