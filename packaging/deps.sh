@@ -79,6 +79,8 @@ package_of() {
 	fail2ban-server) names="fail2ban fail2ban-server fail2ban" ;;
 	docker-registry) names="docker-registry docker-distribution docker-registry" ;;
 	nsupdate)       names="bind9-dnsutils bind-utils bind-tools" ;;
+	rpm)            names="rpm rpm rpm" ;;
+	dpkg)           names="dpkg dpkg dpkg" ;;
 	knotd)          names="knot knot knot" ;;
 	*)              die "no package is known for $1" ;;
 	esac
@@ -365,7 +367,7 @@ main() {
 	engine) (need_mirrors) || say "going on without mirrored volumes" ;;
 	test)
 		need_mirrors
-		need redis-server ethtool mkfs.ext4 docker-compose chromium mkfs.xfs mkfs.btrfs qemu-img tcpdump
+		need redis-server ethtool mkfs.ext4 docker-compose chromium mkfs.xfs mkfs.btrfs qemu-img tcpdump dpkg rpm
 		need_sshd
 		need_fail2ban
 		need_hook_tools

@@ -1,7 +1,7 @@
 name: release
 on:
   push:
-    tags: ["v[0-9]+.[0-9]+", "v[0-9]+.[0-9]+.[0-9]+"]
+    tags: ["v[0-9]+.[0-9]+.[0-9]+"] # Go takes only tags with three numbers
 
 permissions:
   contents: write

@@ -11,8 +11,9 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 )
 
-// release is the version number of orch. The packages take it from `orch version`.
-const release = "0.5"
+// release is the version number of orch. The packages take it from `orch version`. It has three numbers, because Go
+// takes no other tag as a module's version.
+const release = "0.6.0"
 
 var (
 	// commit is set by make. A program from `go build` or `go install` finds it in its build information.

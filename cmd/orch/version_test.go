@@ -1,7 +1,10 @@
 package main
 
 import (
+	"os"
+	"regexp"
 	"runtime/debug"
+	"strings"
 	"testing"
 )
 
@@ -20,5 +23,18 @@ func TestVersionOf(t *testing.T) {
 	}
 	if got := versionOf("", nil); got != release {
 		t.Errorf("no build information: %q", got)
+	}
+}
+
+// Go takes only a tag with three numbers, and the workflow release must start for that tag.
+func TestReleaseMakesATag(t *testing.T) {
+	const tag = `v[0-9]+.[0-9]+.[0-9]+` // as a filter of GitHub, where a dot is a dot
+	if !regexp.MustCompile("^" + strings.ReplaceAll(tag, ".", `\.`) + "$").MatchString("v" + release) {
+		t.Errorf("the version %s does not have three numbers", release)
+	}
+	for file, want := range map[string]string{".github/workflows/release.yml": `tags: ["` + tag + `"]`, "README.md": "version " + release + ","} {
+		if text, err := os.ReadFile("../../" + file); err != nil || !strings.Contains(string(text), want) {
+			t.Errorf("%s lacks %q: %v", file, want, err)
+		}
 	}
 }

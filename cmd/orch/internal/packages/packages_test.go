@@ -18,6 +18,8 @@ func TestDescribe(t *testing.T) {
 		"orch_0.3+20260102030405_arm64.deb":                    {Format: Deb, Arch: "arm64", Version: "0.3"},
 		"orch-0.3+20260102030405.abc123-1.aarch64.rpm":         {Format: RPM, Arch: "arm64", Version: "0.3+abc123"},
 		"orch-0.3+20260102030405.abc.dirty-linux-amd64.tar.gz": {Format: Tar, Arch: "amd64", Version: "0.3+abc.dirty"},
+		"orch_0.6.0+20270102030405.abc123_amd64.deb":           {Format: Deb, Arch: "amd64", Version: "0.6.0+abc123"},
+		"orch-0.6.0.20270102030405.abc123-1.x86_64.rpm":        {Format: RPM, Arch: "amd64", Version: "0.6.0+abc123"}, // as GitHub names it
 		"orch-0.3-darwin-arm64.tar.gz":                         {},
 		"orch_0.3_amd64.deb.sig":                               {},
 	} {
