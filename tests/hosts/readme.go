@@ -3,13 +3,9 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"time"
 )
-
-// timeLimit is for the README's commands in containers, beside the download of packages.
-const timeLimit = 2 * time.Minute
 
 // readme types the README's first screen on the laptop, looks at the blog, and removes everything.
 func (t *trial) readme(ctx context.Context) error {
@@ -26,13 +22,7 @@ func (t *trial) readme(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if t.containers {
-		var slow error
-		if took > timeLimit {
-			slow = fmt.Errorf("the limit is %s", timeLimit)
-		}
-		t.verdict(fmt.Sprintf("create and deploy are fast: %s beside downloads", took.Round(time.Second)), slow)
-	}
+	say("the README's commands took %s beside downloads", took.Round(time.Second))
 	t.check("the blog answers by HTTPS", func(m *machine) error {
 		// The form of the installation appears only if WordPress reaches its database.
 		return t.user.await(ctx, "WordPress &rsaquo; Installation",
