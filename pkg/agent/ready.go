@@ -10,7 +10,7 @@ import (
 
 const (
 	// A healthcheck is first run firstProbe after the start. The intervals double up to steadyProbe, and later
-	// are an eighth of the task's age, up to maxProbe. So a slow start gets only a little longer.
+	// are a twelfth of the task's age, up to maxProbe. So a slow start gets only a little longer.
 	firstProbe  = 50 * time.Millisecond
 	steadyProbe = 250 * time.Millisecond
 	maxProbe    = 5 * time.Second
@@ -132,7 +132,7 @@ func (r *taskRunner) healthy(ctx context.Context, t *api.Task, state api.Contain
 
 // probeInterval returns the time until the next healthcheck of a task that has been starting for age.
 func probeInterval(age time.Duration) time.Duration {
-	doubled, steady := max(age, firstProbe), max(steadyProbe, age/8)
+	doubled, steady := max(age, firstProbe), max(steadyProbe, age/12)
 	return min(doubled, steady, maxProbe)
 }
 

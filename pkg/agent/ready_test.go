@@ -30,7 +30,7 @@ func TestEarlyHealth(t *testing.T) {
 	})
 }
 
-// A slow starter that listens at once is noticed 0.25 s late at most, or an eighth of its start.
+// A slow starter that listens at once is noticed 0.25 s late at most, or a twelfth of its start.
 func TestSlowStarterIsNoticedSoon(t *testing.T) {
 	const second = time.Second
 	for start, want := range map[time.Duration]struct {
@@ -38,9 +38,9 @@ func TestSlowStarterIsNoticedSoon(t *testing.T) {
 		checks int
 	}{
 		1 * second:   {250 * time.Millisecond, 8},
-		4 * second:   {500 * time.Millisecond, 18},
-		14 * second:  {1750 * time.Millisecond, 28},
-		300 * second: {maxProbe, 90},
+		4 * second:   {333 * time.Millisecond, 20},
+		14 * second:  {1166 * time.Millisecond, 35},
+		300 * second: {maxProbe, 101},
 	} {
 		m, c, began := newMachine(), newCluster(), time.Now()
 		now := began
