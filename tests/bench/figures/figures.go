@@ -72,6 +72,15 @@ func (s Spread) At(q float64) time.Duration {
 	return sorted[min(len(sorted)-1, int(q*float64(len(sorted))))]
 }
 
+// Mean returns the average of at least one duration.
+func (s Spread) Mean() time.Duration {
+	var sum time.Duration
+	for _, d := range s {
+		sum += d
+	}
+	return sum / time.Duration(len(s))
+}
+
 func (s Spread) String() string {
 	return fmt.Sprintf("min %s, median %s, p99 %s, max %s (%d times)", Duration(s.At(0)), Duration(s.At(0.5)), Duration(s.At(0.99)), Duration(s.At(1)), len(s))
 }

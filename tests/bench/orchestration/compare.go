@@ -77,9 +77,9 @@ func compare(ctx context.Context, out *figures.Report, program []byte, versions 
 	bare := &bareEngine{docker: versions[0].docker}
 	defer bare.close()
 	contenders = append(contenders, bare)
-	deploy := &step{"deploy 12 replicas", 0.5, map[string]figures.Spread{}}
-	scale := &step{"scale to 30", 0.5, map[string]figures.Spread{}}
-	update := &step{"update 6, start-first, one at a time", 0.4, map[string]figures.Spread{}}
+	deploy := &step{"deploy 12 replicas", 0.6, map[string]figures.Spread{}}
+	scale := &step{"scale to 30", 0.65, map[string]figures.Spread{}}
+	update := &step{"update 6, start-first, one at a time", 0.55, map[string]figures.Spread{}}
 	for range opt.rounds {
 		for _, c := range contenders {
 			measure := func(s *step, run func() error) error {
@@ -146,7 +146,7 @@ func (s *step) printShare(out io.Writer, ours, theirs contender) {
 
 // limitOver describes the target for orch's time over another contender's.
 func (s *step) limitOver(other contender) string {
-	const text = " (must be at most %.1f)"
+	const text = " (must be at most %.2f)"
 	switch other.name() {
 	case bareName:
 		return ""

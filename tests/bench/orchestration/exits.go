@@ -75,11 +75,7 @@ func (o *orch) begun(ctx context.Context, before api.TaskEntry) (began time.Time
 		if i < 0 {
 			return errors.New("none serves")
 		}
-		res, err := o.docker.ContainerInspect(ctx, tasks[i].Status.ContainerID, client.ContainerInspectOptions{})
-		if err != nil {
-			return err
-		}
-		began, err = time.Parse(time.RFC3339Nano, res.Container.State.StartedAt)
+		began, err = o.startOf(ctx, tasks[i].Status.ContainerID)
 		return err
 	})
 	return began, err

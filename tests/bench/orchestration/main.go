@@ -23,7 +23,7 @@ import (
 // options are the command's flags.
 type options struct {
 	rounds, exits, losses, changes int
-	swarm                          bool
+	swarm, starters                bool
 	earlier                        string
 }
 
@@ -31,18 +31,20 @@ func main() {
 	var opt options
 	flag.IntVar(&opt.rounds, "rounds", 3, "how often each contender deploys, scales and updates, taking turns")
 	flag.BoolVar(&opt.swarm, "swarm", true, "compare with Docker Swarm")
-	flag.StringVar(&opt.earlier, "earlier", "", "also compare with the orch of this `commit`, such as 12b7936")
+	flag.StringVar(&opt.earlier, "earlier", "", "also compare with the orch of this `commit`, such as 97ace29")
 	flag.IntVar(&opt.exits, "exits", 12, "containers that are killed")
 	flag.IntVar(&opt.losses, "losses", 6, "nodes that are lost, every other one while it leads, and as many that are drained")
 	flag.IntVar(&opt.changes, "changes", 44, "tasks that are scaled away, until every node's kernel knows")
+	flag.BoolVar(&opt.starters, "starters", true, "measure how late a program's health is noticed after a slow start")
 	onlyDeploys := flag.Bool("deploys", false, "measure only the deploy, the scaling and the update")
 	program := figures.Program{Name: "orchestration"}
 	figures.WriteFlag(flag.CommandLine, &program.Write)
 	flag.Parse()
 	if *onlyDeploys {
 		opt.exits, opt.losses, opt.changes = 0, 0, 0
+		opt.starters = false
 	}
-	program.Partial = !opt.swarm || min(opt.rounds, opt.exits, opt.losses, opt.changes) == 0
+	program.Partial = !opt.swarm || !opt.starters || min(opt.rounds, opt.exits, opt.losses, opt.changes) == 0
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	err := program.Run(ctx, os.Stdout, func(out *figures.Report) error { return run(ctx, out, opt) })
 	stop()
@@ -88,6 +90,11 @@ func run(ctx context.Context, out *figures.Report, opt options) error {
 	table := figures.Table{{"", "runs", "median", "slowest"}}
 	if err := versions[0].visible(ctx, out, &table, opt.changes); err != nil {
 		return err
+	}
+	if opt.starters {
+		if err := starters(ctx, out, &table, versions); err != nil {
+			return err
+		}
 	}
 	if err := versions[0].exits(ctx, out, &table, opt.exits); err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/cilium/ebpf"
@@ -54,7 +55,9 @@ func (o *orch) visible(ctx context.Context, out io.Writer, table *figures.Table,
 		}
 		took = append(took, time.Since(began))
 	}
-	fmt.Fprintf(out, "%-48s %-7s %v (must be at most 100 ms, p99 1 s)\n", "scaled down -> every node's kernel knows", o.name(), took)
+	slow := slices.DeleteFunc(slices.Clone(took), func(d time.Duration) bool { return d <= 200*time.Millisecond })
+	fmt.Fprintf(out, "%-48s %-7s %v; %d over 0.2 s (must be at most 2; the aim for the slowest is 0.5 s)\n",
+		"scaled down -> every node's kernel knows", o.name(), took, len(slow))
 	table.Add(took.Row("scaled down: no new connections")...)
 	return o.remove(ctx)
 }

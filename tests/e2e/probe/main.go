@@ -40,6 +40,7 @@ const (
 	envPort    = "PORT"       // port of the server
 	envVersion = "VERSION"    // reported version
 	envDelay   = "START_TIME" // delay before the server starts
+	envWarm    = "WARM_TIME"  // how long after its start the server is not healthy
 	envData    = "DATA"       // file of /note
 	envStop    = "STOP_TIME"  // how long it serves after SIGTERM
 	envLock    = "LOCK"       // file that the server locks, like a database; it fails if another has the lock
@@ -174,6 +175,10 @@ func serve() error {
 		return err
 	}
 	p := &probe{replica: hostname, version: cmp.Or(os.Getenv(envVersion), "unknown")}
+	if warm, err := time.ParseDuration(os.Getenv(envWarm)); err == nil {
+		p.sick.Store(true)
+		time.AfterFunc(warm, func() { p.sick.Store(false) })
+	}
 	packets, err := net.ListenPacket("udp", on(os.Getenv(envHost)))
 	if err != nil {
 		return err
