@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -41,9 +40,6 @@ func TestPaths(t *testing.T) {
 	for _, table := range allTables(2 * crowdServices) {
 		for _, p := range table.paths {
 			if !t.Run(p.name, func(t *testing.T) {
-				if strings.Contains(p.name, releasedCommit) {
-					need.Installed(t, "the repository's history, which `git fetch --unshallow` gets", exec.Command("git", "cat-file", "-e", releasedCommit).Run() == nil)
-				}
 				if err := fabrics.prepare(t.Context(), p); err != nil {
 					t.Fatal(err)
 				}
@@ -65,6 +61,22 @@ func TestPaths(t *testing.T) {
 	for _, dir := range []string{netnsDir, os.TempDir()} {
 		if left, _ := filepath.Glob(filepath.Join(dir, own)); len(left) > 0 {
 			t.Errorf("left behind: %v", left)
+		}
+	}
+}
+
+// A short run of the part "thread" has the README's ratios.
+func TestOneThread(t *testing.T) {
+	need.Root(t)
+	lacks := checkMachine()
+	need.Installed(t, fmt.Sprintf("the programs of `make deps` (%v)", lacks), lacks == nil)
+	var got strings.Builder
+	if err := measureOneThread(t.Context(), &figures.Report{Writer: &got}, options{shortRounds: 2, only: regexp.MustCompile("")}); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"connection", "stream", "download"} {
+		if !regexp.MustCompile(`(?m)^` + name + `: \D*\d+\.\d\d of .* \d+\.\d\d `).MatchString(got.String()) {
+			t.Errorf("the figure %s lacks a ratio:\n%s", name, &got)
 		}
 	}
 }
@@ -162,7 +174,7 @@ func TestFiguresForUsers(t *testing.T) {
 	r.finish()
 	var got strings.Builder
 	r.publish(&figures.Report{Writer: &got}, "2.6", true)
-	if strings.Count(got.String(), "| - ") != 2 || !strings.Contains(got.String(), "connection: 0.5 of Docker Swarm's mesh") {
+	if strings.Count(got.String(), "| - ") != 2 || !strings.Contains(got.String(), "| **orch**, XDP                  | 50 ") {
 		t.Error(got.String())
 	}
 }
@@ -187,7 +199,7 @@ func TestTargets(t *testing.T) {
 	r.printTargets(&got)
 	want := `
 What must be reached: the middle of the ratios in each round, and the ratios of the medians and of the best
-orch overlay                 over kernel VXLAN,                        one TCP stream   0.50    1.00  0.40  (below 1, and 0.85 is the aim)
+orch overlay                 over kernel VXLAN,                        one TCP stream   0.50    1.00  0.40  (below 1)
 least eBPF overlay, no state over kernel VXLAN,                        one TCP stream   0.47    0.93  0.30  (no overlay costs less)
 kernel VXLAN                 delivers a stream in packets of 45.0 KB
 orch overlay                 delivers a stream in packets of 43.2 KB

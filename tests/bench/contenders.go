@@ -74,7 +74,6 @@ func allTables(open int) []table {
 	orchXDP := network{"orch-xdp", overlayMTU, steps(readyForXDP, orchNodes{mode: dataplane.ModeXDP}.start)}
 	orchDSR := network{"orch-dsr", overlayMTU, steps(orchNodes{mode: dataplane.ModeTC, dsr: true}.start)}
 	orchFull := network{"orch-full", overlayMTU, steps(orchNodes{mode: dataplane.ModeTC, crowd: true}.start, openCrowd(open))}
-	orchOld := network{"orch-old", overlayMTU, steps(orchNodes{mode: dataplane.ModeTC, released: true}.start)}
 
 	ingress := func(name string, n network, sees string) path {
 		return path{name: name, network: n, from: clientHost, target: published, sees: sees, throughN1: true, direct: n.name == orchDSR.name}
@@ -85,7 +84,6 @@ func allTables(open int) []table {
 	plainRouting := path{name: plainPath, network: plain, from: clientHost, target: workload, sees: clientHost, throughN1: true, baseline: true}
 	swarmAndOrch := []path{
 		ingress(swarmPath, swarm, sandboxHost),
-		ingress(releasedIngressPath, orchOld, clientHost),
 		ingress(ingressPath, orchTC, clientHost),
 		ingress(directPath, orchDSR, clientHost),
 		ingress(xdpPath, orchXDP, clientHost),
@@ -113,7 +111,6 @@ func allTables(open int) []table {
 			eastWest(vxlanPath, vxlan),
 			eastWest(swarmOverlayPath, swarm),
 			eastWest(leastPath, leastOverlay),
-			eastWest(releasedOverlayPath, orchOld),
 			eastWest(overlayPath, orchTC),
 			eastWest(fullOverlayPath, orchFull),
 		},

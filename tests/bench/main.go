@@ -37,7 +37,7 @@ type options struct {
 	write       string
 	part        string // empty: both
 	shortRounds int
-	against     []string // files with eBPF programs; nil: those of the releases
+	against     []string // files with eBPF programs; nil: those of the last release
 }
 
 // The parts of the command, by what they measure.
@@ -104,7 +104,7 @@ func parseFlags(args []string) (options, error) {
 	fs.StringVar(&opt.jsonFile, "json", "", "write every sample to this `file` too")
 	fs.StringVar(&opt.part, "part", "", "run one part only: machine or thread")
 	fs.IntVar(&opt.shortRounds, "short-rounds", 600, "interleaved rounds of the part thread")
-	fs.Func("against", "in the part thread, compare with the eBPF programs in this `file` instead of the releases (repeatable)", func(s string) error {
+	fs.Func("against", "in the part thread, compare with the eBPF programs in this `file` instead of the last release (repeatable)", func(s string) error {
 		opt.against = append(opt.against, s)
 		return nil
 	})

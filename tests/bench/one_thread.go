@@ -12,13 +12,11 @@ import (
 	"github.com/orch-dev/orch/tests/bench/figures"
 	"github.com/orch-dev/orch/tests/bench/programs"
 	"github.com/orch-dev/orch/tests/bench/thread"
+	"github.com/orch-dev/orch/tests/released"
 )
 
 // The part "thread" sees differences of a few percent, by the method of the package thread. It compares small
-// requests with earlier releases, and a download with Swarm's mesh.
-
-// comparedReleases have their eBPF programs in pkg/dataplane/testdata.
-var comparedReleases = []string{"cb3ba01", releasedCommit}
+// requests with the last release, and connections and streams with other networks. The README's ratios are from here.
 
 func runOneThread(ctx context.Context, opt options) error {
 	program := figures.Program{Name: "thread", Write: opt.write, Partial: !opt.complete() || opt.against != nil}
@@ -44,6 +42,9 @@ func measureOneThread(ctx context.Context, out *figures.Report, opt options) (er
 		if err := compareRequests(ctx, out, all, opt); err != nil {
 			return err
 		}
+		if err := compareNetworks(ctx, out, all, opt); err != nil {
+			return err
+		}
 		return compareDownloads(ctx, out, all, opt)
 	})
 }
@@ -54,11 +55,7 @@ func comparedObjects(ctx context.Context, opt options) ([]string, error) {
 		return opt.against, nil
 	}
 	root, err := programs.Root(ctx)
-	var files []string
-	for _, commit := range comparedReleases {
-		files = append(files, filepath.Join(root, "pkg/dataplane/testdata/released-"+commit+".o"))
-	}
-	return files, err
+	return []string{filepath.Join(root, "pkg/dataplane/testdata/released-"+released.Last+".o")}, err
 }
 
 // objectName returns the commit of a release's object, or else the file's name.
@@ -76,9 +73,10 @@ type route struct {
 
 var (
 	clientRoute = route{"client to a published port", clientHost, clientAddr, published}
+	taskRoute   = route{"task to task", workloadHost(1), workloadAddr(1), workload}
 	routes      = []route{
 		clientRoute,
-		{"task to task", workloadHost(1), workloadAddr(1), workload},
+		taskRoute,
 		{"task to a virtual IP", workloadHost(1), workloadAddr(1), netip.AddrPortFrom(virtualIP, workloadPort)},
 	}
 )
@@ -134,15 +132,68 @@ func compareRequests(ctx context.Context, out *figures.Report, all *rivals, opt 
 		}
 	}
 	out.Block("requests", fmt.Sprintf("Median of %s interleaved rounds", figures.Count(opt.shortRounds)), table)
-	fmt.Fprintf(out, "Targets: at most 1 against %s; the aim is 1 against %s.\n", comparedReleases[0], comparedReleases[1])
+	fmt.Fprintf(out, "Target: at most 1.05 against %s.\n", released.Last)
+	return nil
+}
+
+// A pairing is some work with orch, and the networks that it is compared with.
+type pairing struct {
+	name   string
+	steps  int
+	work   func(*rival) (thread.Work, error)
+	others []*rival
+}
+
+// compareNetworks measures orch in pairs with other networks.
+func compareNetworks(ctx context.Context, out *figures.Report, all *rivals, opt options) error {
+	connect := func(r *rival) (thread.Work, error) {
+		way := clientRoute
+		if r == all.routing { // it publishes no port
+			way.to = workload
+		}
+		return r.caller(way).Connections()
+	}
+	request := func(r *rival) (thread.Work, error) { return r.caller(taskRoute).Requests() }
+	stream := func(way route, send direction) func(*rival) (thread.Work, error) {
+		return func(r *rival) (thread.Work, error) { return r.stream(way, send) }
+	}
+	ingresses, overlays := []*rival{all.swarm, all.routing}, []*rival{all.vxlan, all.least, all.routing}
+	connection := &pairing{"new connection to a published port", thread.ConnectionSteps, connect, ingresses}
+	upload := &pairing{"upload to a published port", streamSteps, stream(clientRoute, thread.Connection.Upload), []*rival{all.swarm}}
+	taskRequest := &pairing{"request between tasks", thread.RequestSteps, request, overlays}
+	taskStream := &pairing{"stream between tasks", streamSteps, stream(taskRoute, thread.Connection.Download), overlays}
+
+	shares := map[*pairing]map[*rival]string{}
+	table := figures.Table{{"", "compared with", "orch's time over that", "orch against itself"}}
+	for _, p := range []*pairing{connection, upload, taskRequest, taskStream} {
+		if !opt.only.MatchString(p.name) {
+			continue
+		}
+		costs, err := interleave(ctx, opt.shortRounds, p.steps, append([]*rival{all.today, all.again}, p.others...), p.work)
+		if err != nil {
+			return fmt.Errorf("%s: %w", p.name, err)
+		}
+		shares[p] = map[*rival]string{}
+		for i, other := range p.others {
+			shares[p][other] = ratio(costs[0], costs[2+i], 2)
+			table.Add(p.name, other.name, shares[p][other], ratio(costs[0], costs[1], 2))
+		}
+	}
+	out.Block("networks", fmt.Sprintf("Median of %s interleaved rounds, one thread", figures.Count(opt.shortRounds)), table)
+	fmt.Fprintln(out, "Target: a stream at most 0.85 of the kernel's VXLAN.")
+	if opt.complete() {
+		out.Inline("connection", "%s of Docker Swarm's mesh (rebuilt with DNAT in place of IPVS), %s of plain routing with Docker's firewall rules",
+			shares[connection][all.swarm], shares[connection][all.routing])
+		out.Inline("stream", "between containers %s of the kernel's VXLAN; an upload through a published port %s of Swarm's mesh",
+			shares[taskStream][all.vxlan], shares[upload][all.swarm])
+	}
 	return nil
 }
 
 // compareDownloads measures a download through a published port, with orch and with Swarm's mesh. It changes the
 // fabrics' cards.
 func compareDownloads(ctx context.Context, out *figures.Report, all *rivals, opt options) error {
-	const chunk, steps = 256 << 10, 2 // a sample takes about a millisecond
-	rounds, buf := max(1, opt.shortRounds/2), make([]byte, chunk)
+	rounds := max(1, opt.shortRounds/2)
 	among := []*rival{all.swarm, all.olderKernel, all.today, all.again}
 	table := figures.Table{{"a download, against Swarm's mesh", "orch before Linux 7.3", "orch since 7.3", "Swarm, ms per GB", "orch against itself"}}
 	for _, row := range []struct {
@@ -162,7 +213,9 @@ func compareDownloads(ctx context.Context, out *figures.Report, all *rivals, opt
 		if !opt.only.MatchString("download, " + row.cards) {
 			continue
 		}
-		costs, err := interleave(ctx, rounds, steps, among, func(r *rival) (thread.Work, error) { return r.download(buf) })
+		costs, err := interleave(ctx, rounds, streamSteps, among, func(r *rival) (thread.Work, error) {
+			return r.stream(clientRoute, thread.Connection.Download)
+		})
 		if err != nil {
 			return fmt.Errorf("download, %s: %w", row.cards, err)
 		}

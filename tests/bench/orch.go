@@ -19,7 +19,6 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/dataplane"
 	"github.com/orch-dev/orch/pkg/netdev"
-	"github.com/orch-dev/orch/tests/bench/programs"
 )
 
 // nodeCommand is the first argument of a process that runs a node's data plane. The second
@@ -51,31 +50,20 @@ func (o object) load() (*ebpf.CollectionSpec, error) {
 	return spec, err
 }
 
-// releasedCommit is the version that today's data plane is compared with.
-const releasedCommit = "12b7936"
-
 // orchNodes describes orch's data plane on every node, next to an engine's rules. The published ports
 // have one backend, the workload on n2.
 type orchNodes struct {
-	mode     dataplane.Mode
-	dsr      bool
-	crowd    bool // with the services of a crowd
-	released bool // the data plane of releasedCommit
-	virtual  bool // the workload also has virtualIP
-	object   object
+	mode    dataplane.Mode
+	dsr     bool
+	crowd   bool // with the services of a crowd
+	virtual bool // the workload also has virtualIP
+	object  object
 }
 
 var virtualIP = netip.MustParseAddr("10.128.1.1")
 
 func (o orchNodes) start(ctx context.Context, f *fabric) error {
 	program, err := os.Executable()
-	if o.released {
-		sources := filepath.Join(f.dir, "sources")
-		program = filepath.Join(f.dir, "released")
-		if err = programs.Unpack(ctx, releasedCommit, sources); err == nil {
-			err = programs.Build(ctx, sources, "./tests/bench", program)
-		}
-	}
 	if err != nil {
 		return fmt.Errorf("get the nodes' program: %w", err)
 	}

@@ -43,15 +43,7 @@ func (r *result) publish(out *figures.Report, haproxy string, complete bool) {
 		{overlayPath, "**orch**"},
 	})
 	out.Block("cost", method, ingress, overlay)
-
-	ratio := func(path, baseline string, m measure) float64 {
-		return r.cell(path, m.name).Median / r.cell(baseline, m.name).Median
-	}
 	out.Inline("machine", "%s", r.Machine.Short())
-	out.Inline("connection", "%.1f of Docker Swarm's mesh (rebuilt with DNAT in place of IPVS), %.1f of plain routing with Docker's firewall rules",
-		ratio(ingressPath, swarmPath, newConnection), ratio(ingressPath, plainPath, newConnection))
-	out.Inline("stream", "between containers %.1f of the kernel's VXLAN; through a published port %.1f (upload) and %.1f (download) of Swarm's mesh",
-		ratio(overlayPath, vxlanPath, stream), ratio(ingressPath, swarmPath, upload), ratio(ingressPath, swarmPath, download))
 }
 
 // addRows adds a row for each path, with a cell for each measure.

@@ -29,6 +29,9 @@ type rivals struct {
 	again       *rival // the same as today: their ratio shows the error of the method
 	olderKernel *rival // today's programs, as they run before Linux 7.3
 	swarm       *rival
+	routing     *rival   // plain, through n1 both ways
+	vxlan       *rival   // the kernel's
+	least       *rival   // an eBPF overlay that only adds and removes the header
 	earlier     []*rival // other programs under today's loader
 	fabrics     []*fabric
 }
@@ -44,6 +47,9 @@ func (all *rivals) build(ctx context.Context, files []string, bare bool) (err er
 	all.today, all.again = add("orch", object{}.start), add("orch again", object{}.start)
 	all.olderKernel = add("orch before Linux 7.3", object{KeepsMarks: true}.start)
 	all.swarm = add("Swarm's mesh", overSwarmOverlay, publishedBySwarm)
+	all.routing = add("plain routing", routed, bothWaysThroughN1)
+	all.vxlan = add("the kernel's VXLAN", overVXLAN)
+	all.least = add("the least eBPF overlay", underLeast)
 	for _, file := range files {
 		all.earlier = append(all.earlier, add(objectName(file), object{File: file}.start))
 	}
@@ -106,24 +112,36 @@ func (r *rival) caller(way route) thread.Caller {
 	return thread.Caller{Enter: enter, From: func(int) netip.Addr { return way.from }, To: way.to, Server: r.listener}
 }
 
-// download returns the work of sending buf to the client, on a connection that is past its slow start.
-func (r *rival) download(buf []byte) (thread.Work, error) {
+// A stream is sent in chunks. A sample takes about a millisecond.
+const (
+	chunk       = 256 << 10
+	streamSteps = 2
+)
+
+// direction is thread.Connection.Upload or Download.
+type direction func(thread.Connection, []byte) error
+
+// stream returns the work of sending a chunk, on a connection that is past its slow start.
+func (r *rival) stream(way route, send direction) (thread.Work, error) {
 	const warmUp = 64 // steps
-	c := r.caller(clientRoute)
+	c := r.caller(way)
 	if err := c.Enter(); err != nil {
 		return thread.Work{}, err
 	}
-	conn, err := r.listener.Connect(clientRoute.from, c.To, thread.Patience)
+	conn, err := r.listener.Connect(way.from, c.To, thread.Patience)
 	if err != nil {
 		return thread.Work{}, err
 	}
 	r.closers = append(r.closers, conn.Close)
 	err = conn.UseCongestionControl(streamControl)
 	for i := 0; i < warmUp && err == nil; i++ {
-		err = conn.Download(buf)
+		err = send(conn, chunkBuffer)
 	}
-	return thread.Work{Enter: c.Enter, Step: func() error { return conn.Download(buf) }}, err
+	return thread.Work{Enter: c.Enter, Step: func() error { return send(conn, chunkBuffer) }}, err
 }
+
+// chunkBuffer serves all fabrics, so that none has a better place in the CPU's cache.
+var chunkBuffer = make([]byte, chunk)
 
 // withoutTunnelOffload makes the nodes' kernels segment every buffer with tunnel marks. The cards still take plain TCP whole.
 func (r *rival) withoutTunnelOffload() error {

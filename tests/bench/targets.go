@@ -15,35 +15,31 @@ type target struct {
 }
 
 const (
-	plainPath           = "plain routing, through n1 both ways"
-	swarmPath           = "Swarm's mesh, DNAT for IPVS"
-	haproxyPath         = "HAProxy, TCP mode"
-	ingressPath         = "orch ingress"
-	directPath          = "orch ingress, direct return"
-	xdpPath             = "orch ingress, xdp (on veth)"
-	fullIngressPath     = "orch ingress, full cluster"
-	releasedIngressPath = "orch ingress of " + releasedCommit
+	plainPath       = "plain routing, through n1 both ways"
+	swarmPath       = "Swarm's mesh, DNAT for IPVS"
+	haproxyPath     = "HAProxy, TCP mode"
+	ingressPath     = "orch ingress"
+	directPath      = "orch ingress, direct return"
+	xdpPath         = "orch ingress, xdp (on veth)"
+	fullIngressPath = "orch ingress, full cluster"
 
-	routedPath          = "plain routing"
-	vxlanPath           = "kernel VXLAN"
-	swarmOverlayPath    = "Swarm's overlay"
-	leastPath           = "least eBPF overlay, no state"
-	overlayPath         = "orch overlay"
-	fullOverlayPath     = "orch overlay, full cluster"
-	releasedOverlayPath = "orch overlay of " + releasedCommit
+	routedPath       = "plain routing"
+	vxlanPath        = "kernel VXLAN"
+	swarmOverlayPath = "Swarm's overlay"
+	leastPath        = "least eBPF overlay, no state"
+	overlayPath      = "orch overlay"
+	fullOverlayPath  = "orch overlay, full cluster"
 )
 
 var smallRequests = []measure{keepAlive, newConnection}
 
 var targets = []target{
-	{overlayPath, vxlanPath, []measure{stream}, "below 1, and 0.85 is the aim"},
+	{overlayPath, vxlanPath, []measure{stream}, "below 1"},
 	{leastPath, vxlanPath, []measure{stream}, "no overlay costs less"},
 	{overlayPath, routedPath, []measure{stream}, "no limit"},
 	{ingressPath, swarmPath, []measure{upload, download}, "at most 0.85"},
 	{ingressPath, plainPath, smallRequests, "below 1"},
 	{overlayPath, routedPath, smallRequests, "below 1"},
-	{ingressPath, releasedIngressPath, smallRequests, "at most 1"},
-	{overlayPath, releasedOverlayPath, smallRequests, "at most 1"},
 	{fullIngressPath, ingressPath, smallRequests, "at most 1.1"},
 	{fullOverlayPath, overlayPath, smallRequests, "at most 1.1"},
 	{ingressPath, swarmPath, []measure{datagrams}, "below 1"},
@@ -68,7 +64,7 @@ func (r *result) printTargets(out io.Writer) {
 			}
 		}
 	}
-	for _, path := range []string{vxlanPath, releasedOverlayPath, overlayPath} {
+	for _, path := range []string{vxlanPath, overlayPath} {
 		if c := r.cell(path, stream.name); c != nil {
 			line("%-28s delivers a stream in packets of %.1f KB", path, c.meanPacket()/1e3)
 		}

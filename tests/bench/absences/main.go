@@ -46,17 +46,14 @@ func run(ctx context.Context, out *figures.Report, rounds, cuts int) error {
 	times := func(s figures.Spread) string {
 		return figures.Duration(s.At(0.5)) + ", longest " + figures.Duration(s.At(1))
 	}
-	table := figures.Table{{"", "this version", before.commit, "target"}}
+	table := figures.Table{{"", "this version", before.commit}}
 	for _, a := range absences {
-		table.Add("after "+a.name, times(now.returns[a.name]), times(before.returns[a.name]), "at most 2 s")
+		table.Add("after "+a.name, times(now.returns[a.name]), times(before.returns[a.name]))
 	}
-	table.Add("a power cut", times(now.outages), times(before.outages), "no slower")
-	table.Add("memory of an idle node", figures.Megabytes(now.memory), figures.Megabytes(before.memory), "at most 10 MB more")
-	fmt.Fprint(out, table)
-	for i := range table {
-		table[i] = table[i][:3]
-	}
+	table.Add("a power cut", times(now.outages), times(before.outages))
+	table.Add("memory of an idle node", figures.Megabytes(now.memory), figures.Megabytes(before.memory))
 	out.Block("absences", fmt.Sprintf("Medians of %d absences and of %d power cuts; the mean of three managers", rounds, cuts), table)
+	fmt.Fprintln(out, "Target: at most 2 s after each absence.")
 	return nil
 }
 

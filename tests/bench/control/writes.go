@@ -16,10 +16,11 @@ import (
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/tests/bench/figures"
 	"github.com/orch-dev/orch/tests/bench/programs"
+	releases "github.com/orch-dev/orch/tests/released"
 )
 
-// releasedCommit is the version that a write is compared with. It has no releases, backups or warnings.
-const releasedCommit = "da97939"
+// releasedCommit is the version that a write is compared with.
+const releasedCommit = releases.Last
 
 // backupsPerSize is the number of backups in a cluster of size 1.
 const backupsPerSize = 100
@@ -47,7 +48,7 @@ type round struct {
 // writes compares the leader's CPU time for a write in three clusters. They take turns, so that other load on the
 // machine affects all of them.
 func writes(ctx context.Context, out *figures.Report, opt options, dir, binary string) error {
-	released := &contender{name: releasedCommit, binary: filepath.Join(dir, releasedCommit), size: 1}
+	released := &contender{name: releasedCommit, binary: filepath.Join(dir, releasedCommit), size: 1, backups: backupsPerSize}
 	today := &contender{name: "today", binary: binary, size: 1, backups: backupsPerSize}
 	large := &contender{name: "tenfold", binary: binary, size: 10, backups: 10 * backupsPerSize}
 	sources := filepath.Join(dir, "sources")
@@ -88,7 +89,7 @@ func writes(ctx context.Context, out *figures.Report, opt options, dir, binary s
 	for _, c := range all {
 		c.print(out, opt)
 	}
-	fmt.Fprintf(out, "the leader's CPU for a write: %.2f times that of %s (target: at most 3); at ten times the size %.2f times as much (target: at most 1.5)\n",
+	fmt.Fprintf(out, "the leader's CPU for a write: %.2f times that of %s (target: at most 1.1); at ten times the size %.2f times as much (target: at most 1.5)\n",
 		today.median().cpu.Seconds()/released.median().cpu.Seconds(), releasedCommit, large.median().cpu.Seconds()/today.median().cpu.Seconds())
 	return nil
 }
@@ -111,9 +112,6 @@ func (c *contender) fill(ctx context.Context, opt options, store string) error {
 		if err != nil {
 			return err
 		}
-	}
-	if c.backups == 0 {
-		return nil
 	}
 	return c.importBackups(ctx, store, c.backups)
 }

@@ -1,6 +1,6 @@
 // Command datapath measures the data plane alone: the ingress program's cost per packet,
 // its throughput, and the time to load frontends into the kernel. Each figure is printed
-// with its target and its baseline. The command needs root and leaves nothing behind:
+// with its baseline. The command needs root and leaves nothing behind:
 // devices and pins are in its own namespaces. docs/maintainers/benchmarks.md explains the output.
 package main
 
@@ -61,7 +61,7 @@ func run(out *figures.Report, opt options) error {
 	if err := enterNamespaces(); err != nil {
 		return err
 	}
-	measured := &results{out, figures.Table{{"what", "figure", "target", "details"}}}
+	measured := &results{out, figures.Table{{"what", "figure", "details"}}}
 	for _, p := range parts {
 		if !opt.only.MatchString(p.name) {
 			continue

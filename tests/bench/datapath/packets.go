@@ -56,19 +56,18 @@ func ingress(out *results, opt options) error {
 			rates[i] = append(rates[i], float64(opt.packets)/took.Seconds()/1e6)
 		}
 	}
-	targets := []string{"", "at most 150", "at most 450"}
 	for i, count := range counts {
 		out.row(fmt.Sprintf("ingress over bare XDP_TX, %d flows", count),
-			fmt.Sprintf("%.0f ns per packet", costs[i].median()-zero.median()), targets[i],
+			fmt.Sprintf("%.0f ns per packet", costs[i].median()-zero.median()),
 			fmt.Sprintf("%.0f with the harness, bare %.0f; best %.0f - %.0f", costs[i].median(), zero.median(), costs[i].least(), zero.least()))
 	}
 	for i, count := range counts {
 		if cases[i].idle {
-			out.row("whole path on one core, live frames", "not measured", "at least 2.5", "this kernel sends no frames that are made for tests")
+			out.row("whole path on one core, live frames", "not measured", "this kernel sends no frames that are made for tests")
 			break
 		}
 		out.row(fmt.Sprintf("whole path on one core, live frames, %d flows", count),
-			fmt.Sprintf("%.2f Mpps", rates[i].median()), "at least 2.5", fmt.Sprintf("best %.2f", rates[i].most()))
+			fmt.Sprintf("%.2f Mpps", rates[i].median()), fmt.Sprintf("best %.2f", rates[i].most()))
 	}
 	if err := tunnelled(n, uint64(2*opt.rounds*opt.packets*len(cases))); err != nil {
 		return err
@@ -181,9 +180,10 @@ func firstPacket(out *results, opt options) error {
 	}
 	few := costs[0].median()
 	out.row(fmt.Sprintf("first packet, %d frontends against %d", opt.many, opt.few),
-		fmt.Sprintf("%.2f times", costs[1].median()/few), "at most 1.2", fmt.Sprintf("%.0f ns and %.0f ns; to the same %d frontends", costs[1].median(), few, opt.few))
+		fmt.Sprintf("%.2f times", costs[1].median()/few), fmt.Sprintf("%.0f ns and %.0f ns; to the same %d frontends", costs[1].median(), few, opt.few))
+	fmt.Fprintln(out, "Target: a first packet costs at most 1.2 times as much with many frontends.")
 	// Each of these packets misses the CPU's cache.
 	out.row(fmt.Sprintf("first packet, to each of %d frontends", opt.many),
-		fmt.Sprintf("%.2f times", costs[2].median()/few), "", fmt.Sprintf("%.0f ns; compared with %d frontends", costs[2].median(), opt.few))
+		fmt.Sprintf("%.2f times", costs[2].median()/few), fmt.Sprintf("%.0f ns; compared with %d frontends", costs[2].median(), opt.few))
 	return nil
 }

@@ -12,8 +12,8 @@ type results struct {
 	table figures.Table
 }
 
-// row adds a figure, its target ("" for none) and the raw values.
-func (r *results) row(what, figure, target, raw string) { r.table.Add(what, figure, target, raw) }
+// row adds a figure and its raw values.
+func (r *results) row(what, figure, raw string) { r.table.Add(what, figure, raw) }
 
 // series has the values of one figure in several rounds.
 type series []float64

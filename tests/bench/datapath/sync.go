@@ -31,13 +31,13 @@ func sync(out *results, opt options) error {
 	}
 	used = cpuTime(unix.RUSAGE_SELF) - used
 	out.row(fmt.Sprintf("full sync of %d frontends x %d backends", opt.frontends, opt.fanout),
-		fmt.Sprintf("%.2f s", time.Since(began).Seconds()), "at most 2 s", fmt.Sprintf("%.2f s of CPU time", used.Seconds()))
+		fmt.Sprintf("%.2f s", time.Since(began).Seconds()), fmt.Sprintf("%.2f s of CPU time", used.Seconds()))
 	for _, c := range []struct {
-		what, target string
-		from         func(api.NetworkPlan) api.NetworkPlan
+		what string
+		from func(api.NetworkPlan) api.NetworkPlan
 	}{
-		{"one change: a backend begins to drain", "at most 1 ms", func(p api.NetworkPlan) api.NetworkPlan { return p }},
-		{"the same, with all of the plan made anew", "", copied},
+		{"one change: a backend begins to drain", func(p api.NetworkPlan) api.NetworkPlan { return p }},
+		{"the same, with all of the plan made anew", copied},
 	} {
 		var took series
 		for i := range 4 * opt.rounds {
@@ -49,7 +49,7 @@ func sync(out *results, opt options) error {
 			}
 			took = append(took, ms(time.Since(began)))
 		}
-		out.row(c.what, fmt.Sprintf("%.2f ms", took.median()), c.target,
+		out.row(c.what, fmt.Sprintf("%.2f ms", took.median()),
 			fmt.Sprintf("median of %d, best %.2f, worst %.2f", len(took), took.least(), took.most()))
 	}
 	return nil
@@ -92,7 +92,7 @@ func maglev(out *results, opt options) error {
 		took, used = append(took, ms(time.Since(began))), append(used, ms(cpuTime(unix.RUSAGE_THREAD)-before))
 	}
 	out.row(fmt.Sprintf("Maglev table, %d backends, M = %d", backends, m),
-		fmt.Sprintf("%.2f ms", took.median()), "at most 10 ms", fmt.Sprintf("median of %d, best %.2f, worst %.2f; %.2f of CPU time", len(took), took.least(), took.most(), used.median()))
+		fmt.Sprintf("%.2f ms", took.median()), fmt.Sprintf("median of %d, best %.2f, worst %.2f; %.2f of CPU time", len(took), took.least(), took.most(), used.median()))
 	return nil
 }
 
@@ -110,7 +110,7 @@ func memory(out *results, _ options) error {
 	if err != nil {
 		return err
 	}
-	out.row("kernel memory at default sizes", fmt.Sprintf("%.1f MB", float64(bytes)/(1<<20)), "at most 64 MB", "100 frontends x 10 backends; counters are for each CPU")
+	out.row("kernel memory at default sizes", fmt.Sprintf("%.1f MB", float64(bytes)/(1<<20)), "100 frontends x 10 backends; counters are for each CPU")
 	out.Inline("maps", "%d MB", bytes>>20)
 	return nil
 }

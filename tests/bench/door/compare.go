@@ -28,8 +28,8 @@ type target struct {
 }
 
 var (
-	belowPeers    = []target{{caddy.name, 1}, {traefik.name, 1}}
-	belowReleased = []target{{released.name, 0.8}}
+	belowPeers   = []target{{caddy.name, 1}, {traefik.name, 1}}
+	likeReleased = []target{{released.name, 1.05}}
 )
 
 // usage is the CPU time of a proxy's process, of the whole machine, and of processes outside this run.

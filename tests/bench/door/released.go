@@ -6,10 +6,11 @@ import (
 	"path/filepath"
 
 	"github.com/orch-dev/orch/tests/bench/programs"
+	releases "github.com/orch-dev/orch/tests/released"
 )
 
 // releasedCommit is the version that the front door is compared with.
-const releasedCommit = "12b7936"
+const releasedCommit = releases.Last
 
 func inHistory(ctx context.Context) bool {
 	return exec.CommandContext(ctx, "git", "cat-file", "-e", releasedCommit+"^{commit}").Run() == nil

@@ -20,9 +20,9 @@ import (
 )
 
 var smallLoads = []load{
-	{"request, HTTP/1.1", keptHTTP, belowReleased},
-	{"request, HTTPS", keptHTTPS, belowReleased},
-	{"request, HTTP/2", keptHTTP2, belowReleased},
+	{"request, HTTP/1.1", keptHTTP, likeReleased},
+	{"request, HTTPS", keptHTTPS, likeReleased},
+	{"request, HTTP/2", keptHTTP2, likeReleased},
 	{"new TLS connection with a request", newConnections, nil},
 }
 

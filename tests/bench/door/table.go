@@ -58,12 +58,12 @@ func (b *bench) titles(ctx context.Context) (titles []string, err error) {
 // notForUsers are the rows that only the maintainers' page has.
 var notForUsers = []string{"request, HTTP/1.1, µs", "response of 1 MB, HTTP/2, µs", "upload of 1 MB, HTTPS, µs", "upload of 1 MB, HTTP/2, µs"}
 
-// publish prints all rows for the maintainers' page, and a selection without the released front door for users.
+// publish prints all rows for the maintainers' page, and a selection for users. The released front door has only its targets.
 func (b *bench) publish(out *figures.Report, titles []string) {
 	if len(b.rows) == 0 {
 		return
 	}
-	forUsers := func(name string, cells []string) []string {
+	current := func(name string, cells []string) []string {
 		kept := []string{name}
 		for i, c := range b.contenders {
 			if c.name != released.name {
@@ -72,11 +72,11 @@ func (b *bench) publish(out *figures.Report, titles []string) {
 		}
 		return kept
 	}
-	all, some := figures.Table{append([]string{""}, titles...)}, figures.Table{forUsers("", titles)}
+	all, some := figures.Table{current("", titles)}, figures.Table{current("", titles)}
 	for _, r := range b.rows {
-		all.Add(append([]string{r.name}, r.details...)...)
+		all.Add(current(r.name, r.details)...)
 		if !slices.Contains(notForUsers, r.name) {
-			some.Add(forUsers(r.name, r.cells)...)
+			some.Add(current(r.name, r.cells)...)
 		}
 	}
 	method := fmt.Sprintf("Median of %d interleaved rounds, %d connections; latency at %s HTTPS requests a second", b.rounds, b.connections, figures.Count(b.rate))

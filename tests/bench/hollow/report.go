@@ -84,24 +84,24 @@ func (c comparison) report(out *figures.Report, rounds int) {
 	}
 	out.Block("sizes", method, forUsers)
 	out.Block("steps", method, stepsTable(c.releasedSmall, c.small, c.releasedLarge, c.large, c.aged, c.huge), c.ratios())
+	fmt.Fprintln(out, "Target: aged over fresh is at most 1.3.")
 }
 
 func (c comparison) ratios() figures.Table {
-	table := figures.Table{{c.large.String(), "CPU time", "target", "allocated"}}
+	table := figures.Table{{c.large.String(), "CPU time", "allocated"}}
 	for _, row := range []struct {
 		name          string
 		cost          cost
 		subject, base *subject
-		target        string
 	}{
-		{fmt.Sprintf("node, over %s with %d nodes", releasedCommit, c.releasedSmall.Nodes), nodeReplaces, c.large, c.releasedSmall, "2"},
-		{"accept an update, over " + releasedCommit, leaderAccepts, c.large, c.releasedLarge, "0.15"},
-		{"node, aged over fresh", nodeReplaces, c.aged, c.large, "1.3"},
-		{"accept an update, aged over fresh", leaderAccepts, c.aged, c.large, "1.3"},
+		{fmt.Sprintf("node, over %s with %d nodes", releasedCommit, c.releasedSmall.Nodes), nodeReplaces, c.large, c.releasedSmall},
+		{"accept an update, over " + releasedCommit, leaderAccepts, c.large, c.releasedLarge},
+		{"node, aged over fresh", nodeReplaces, c.aged, c.large},
+		{"accept an update, aged over fresh", leaderAccepts, c.aged, c.large},
 	} {
 		cpu := float64(row.cost.cpu(row.subject)) / float64(row.cost.cpu(row.base))
 		allocated := float64(row.cost.allocated(row.subject)) / float64(row.cost.allocated(row.base))
-		table.Add(row.name, fmt.Sprintf("%.2f", cpu), row.target, fmt.Sprintf("%.2f", allocated))
+		table.Add(row.name, fmt.Sprintf("%.2f", cpu), fmt.Sprintf("%.2f", allocated))
 	}
 	return table
 }

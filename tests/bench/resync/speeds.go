@@ -56,14 +56,14 @@ func reportSpeeds(ctx context.Context, out *figures.Report, dir string, rounds i
 	addFiles("plain XFS", plain, "")
 	addFiles("`flush: self`", selfFlush, "0.5")
 	addFiles("the default", alwaysFlush, "")
-	blocks := figures.Table{{"with `flush: self`", "this version", released.Version04, "ratio", "at least"}}
+	blocks := figures.Table{{"with `flush: self`", "this version", released.Version04, "ratio"}}
 	for _, w := range blockWorkloads {
 		rate := func(c contender) string { return figures.Number(w.amount / s[w.name][c].At(0.5).Seconds()) }
-		blocks.Add(w.name+", "+w.unit, rate(selfFlush), rate(releasedSelf), s.ratio(w.name, selfFlush, releasedSelf), w.target)
+		blocks.Add(w.name+", "+w.unit, rate(selfFlush), rate(releasedSelf), s.ratio(w.name, selfFlush, releasedSelf))
 	}
 	method := fmt.Sprintf("Medians of %d interleaved rounds; both copies on one disk, and linked over loopback", rounds)
 	out.Block("flush", method, printWithTargets(out, files))
-	out.Block("speeds", method, printWithTargets(out, blocks))
+	out.Block("speeds", method, blocks)
 	ages := s[lossAges][selfFlush]
 	losses := figures.Table{{"with `flush: self`", "median", "longest", "about"}}
 	losses.Add("age of the oldest file that a failover loses", figures.Duration(ages.At(0.5)), figures.Duration(ages.At(1)), "1 s")

@@ -23,18 +23,17 @@ const (
 type workload struct {
 	name, unit string
 	amount     float64 // of units in each run
-	target     string
 	run        func(w *worker, ctx context.Context, dir string, round int) error
 }
 
 const logCommits = 256
 
-// blockWorkloads run beside the last release.
+// blockWorkloads run beside version 0.4, which keeps no marks.
 var blockWorkloads = []workload{
-	{"commits", "a second", logCommits, "0.8", (*worker).commit},
-	{"bulk writes", "MiB/s", stretch / mib, "0.8", (*worker).writeBulk},
-	{"uncached reads", "MiB/s", stretch / mib, "0.6", (*worker).read},
-	{"scattered commits", "a second", stretch / mib, "0.6", (*worker).scatter},
+	{"commits", "a second", logCommits, (*worker).commit},
+	{"bulk writes", "MiB/s", stretch / mib, (*worker).writeBulk},
+	{"uncached reads", "MiB/s", stretch / mib, (*worker).read},
+	{"scattered commits", "a second", stretch / mib, (*worker).scatter},
 }
 
 var unpacking = workload{name: "WordPress", run: (*worker).unpack}

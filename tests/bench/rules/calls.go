@@ -41,7 +41,7 @@ func calls(out *figures.Report, rounds int) (err error) {
 		all[routesPlain].useRoutes(false), all[routesRuled].useRoutes(true)); err != nil {
 		return err
 	}
-	table := figures.Table{{"with rules against without", "orch", "target", "orch, µs", "nftables", "nftables, µs", "no rules on both sides"}}
+	table := figures.Table{{"with rules against without", "orch", "orch, µs", "nftables", "nftables, µs", "no rules on both sides"}}
 	for _, row := range []struct {
 		what, target string
 		caller       func(*fabric) thread.Caller
@@ -66,7 +66,8 @@ func calls(out *figures.Report, rounds int) (err error) {
 		micros := func(with, without int) string {
 			return fmt.Sprintf("%.1f %+.2f", costs[without].Median()/1000, costs[with].Minus(costs[without]).Median()/1000)
 		}
-		table.Add(row.what, costs[orchRuled].Over(costs[orchPlain]).Spread(3), "at most "+row.target, micros(orchRuled, orchPlain),
+		fmt.Fprintf(out, "Target: with rules, a %s costs at most %s times as much.\n", row.what, row.target)
+		table.Add(row.what, costs[orchRuled].Over(costs[orchPlain]).Spread(3), micros(orchRuled, orchPlain),
 			fmt.Sprintf("%.3f", costs[routesRuled].Over(costs[routesPlain]).Median()), micros(routesRuled, routesPlain),
 			fmt.Sprintf("%.3f", costs[orchAgain].Over(costs[orchPlain]).Median()))
 	}

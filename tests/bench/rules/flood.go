@@ -172,7 +172,7 @@ func flood(out *figures.Report, rounds int) (err error) {
 	if err := errors.Join(tcErr, xdpErr, all[bareTC].dropAll(dataplane.ModeTC), all[bareXDP].dropAll(dataplane.ModeXDP), all[nftables].dropByNftables()); err != nil {
 		return err
 	}
-	table := figures.Table{{"a blocked packet, ns", "nftables", "orch at TC", "orch at XDP (on veth)", "target"}}
+	table := figures.Table{{"a blocked packet, ns", "nftables", "orch at TC", "orch at XDP (on veth)"}}
 	for _, n := range []int{blocks, 100} { // the entries of few sources stay in the CPU's cache
 		const stride = 7919 // a prime, for another order than that in which the tables were filled
 		sources := listOf(n, func(i int) [4]byte { return blockedAddr(i * stride % blocks).As4() })
@@ -184,7 +184,7 @@ func flood(out *figures.Report, rounds int) (err error) {
 		}
 		cost := func(i, bare int) string { return costs[i].Minus(costs[bare]).Per(batch).Spread(0) }
 		table.Add(fmt.Sprintf("from %s sources in turn", figures.Count(n)),
-			cost(nftables, bareTC), cost(orchTC, bareTC), cost(orchXDP, bareXDP), "less than nftables")
+			cost(nftables, bareTC), cost(orchTC, bareTC), cost(orchXDP, bareXDP))
 	}
 	if err := all[nftables].checkNftables(); err != nil {
 		return err

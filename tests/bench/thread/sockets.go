@@ -101,25 +101,32 @@ func transfer(from, to int) error {
 // Close closes the server first, so that the client's port is free at once.
 func (c Connection) Close() error { return errors.Join(unix.Close(c.server), unix.Close(c.client)) }
 
-// UseCongestionControl selects the algorithm of the server's end.
+// UseCongestionControl selects the algorithm of both ends.
 func (c Connection) UseCongestionControl(name string) error {
-	if err := unix.SetsockoptString(c.server, unix.IPPROTO_TCP, unix.TCP_CONGESTION, name); err != nil {
-		return fmt.Errorf("select the congestion control %s: %w", name, err)
+	for _, end := range []int{c.client, c.server} {
+		if err := unix.SetsockoptString(end, unix.IPPROTO_TCP, unix.TCP_CONGESTION, name); err != nil {
+			return fmt.Errorf("select the congestion control %s: %w", name, err)
+		}
 	}
 	return nil
 }
 
+// Upload sends as many bytes as buf has from the client to the server.
+func (c Connection) Upload(buf []byte) error { return pour(c.client, c.server, buf) }
+
 // Download sends as many bytes as buf has from the server to the client.
-func (c Connection) Download(buf []byte) error {
+func (c Connection) Download(buf []byte) error { return pour(c.server, c.client, buf) }
+
+func pour(from, to int, buf []byte) error {
 	for sent, received := 0, 0; received < len(buf); {
 		if sent < len(buf) {
-			n, err := unix.Write(c.server, buf[sent:])
+			n, err := unix.Write(from, buf[sent:])
 			if err != nil && !errors.Is(err, unix.EAGAIN) {
 				return fmt.Errorf("send a stream: %w", err)
 			}
 			sent += max(0, n)
 		}
-		n, err := whenReady(c.client, unix.POLLIN, Patience, func() (int, error) { return unix.Read(c.client, buf[received:]) })
+		n, err := whenReady(to, unix.POLLIN, Patience, func() (int, error) { return unix.Read(to, buf[received:]) })
 		if err == nil && n == 0 {
 			err = io.ErrUnexpectedEOF
 		}
