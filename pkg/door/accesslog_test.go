@@ -82,7 +82,8 @@ func TestAccessLogWaitsForNobody(t *testing.T) {
 		}
 
 		add(0)
-		time.Sleep(accessDelay) // now this line waits for the reader
+		time.Sleep(accessDelay)
+		synctest.Wait() // now this line waits for the reader
 		start = time.Now()
 		all := 1
 		for ; all < 2*accessPending/100; all++ {
