@@ -14,6 +14,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/clitest"
 	"github.com/orch-dev/orch/cmd/orch/internal/filter"
+	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/tests/released"
 )
 
@@ -28,6 +29,10 @@ func TestReleasedCommandsStay(t *testing.T) {
 func surface(t *testing.T) (lines []string) {
 	t.Setenv("HOME", t.TempDir())
 	host := "unix://" + clitest.ServeLocal(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if rpc.IsStream(r) { // the commands would ask again for a broken stream, until their time is up
+			http.NotFound(w, r)
+			return
+		}
 		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
 		_, _ = io.WriteString(w, "{}")
 	}))

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -28,9 +29,20 @@ func ServeLocal(t *testing.T, mux http.Handler) string {
 	socket := filepath.Join(t.TempDir(), "orch.sock")
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
-	go func() { ended <- rpc.NewServer(mux, nil, slog.New(slog.DiscardHandler)).ServeLocal(ctx, socket, "") }()
+	var used atomic.Pointer[http.Server]
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		used.Store(r.Context().Value(http.ServerContextKey).(*http.Server))
+		mux.ServeHTTP(w, r)
+	})
+	go func() {
+		ended <- rpc.NewServer(handler, nil, slog.New(slog.DiscardHandler)).ServeLocal(ctx, socket, "")
+	}()
 	t.Cleanup(func() {
 		stop()
+		// No command's process ends here, so a graceful shutdown would wait for the commands' idle connections.
+		if server := used.Load(); server != nil {
+			_ = server.Close()
+		}
 		if err := <-ended; err != nil {
 			t.Error(err)
 		}
