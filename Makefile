@@ -19,7 +19,7 @@ GOLANGCI_LINT = $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint
 GOTESTSUM = $(GO) run gotest.tools/gotestsum@v1.13.0
 NFPM = $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.3
 
-# docs/maintainers/tests.md describes the tiers, and TEST_FLAGS, ONLY, SHARD, PACKAGES, LABS, PART, PERCENT and DRAW.
+# docs/maintainers/tests.md describes the tiers, and TEST_FLAGS, ONLY, CORE, SHARD, PACKAGES, LABS, PART, PERCENT and DRAW.
 TIERS = GOTESTSUM='$(GOTESTSUM)' $(GO) run ./tests/tiers
 # A long test fails if the machine lacks something that it needs.
 LONG_TEST = ORCH_TIER=long $(GO) test -vet=off

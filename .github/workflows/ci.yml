@@ -11,7 +11,7 @@ concurrency:
   group: ${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: true
 
-# The parts of .ci/run, side by side. Each time limit allows for empty caches on two cores.
+# The checks and all tiers, side by side; .ci/run has only the core of some. Each time limit allows for empty caches on two cores.
 jobs:
   check:
     runs-on: ubuntu-latest

@@ -18,6 +18,7 @@ type options struct {
 	run            *regexp.Regexp // matches at least the top-level tests that -run selects
 	skip           string         // the pattern of -skip
 	only           []string       // ONLY: directories; empty for all
+	core           bool           // CORE
 	shard, shards  int            // SHARD, counted from 1
 	packages, labs int            // PACKAGES, or 0 for the tier's default; LABS
 }
@@ -38,10 +39,25 @@ func parseOptions(flags []string) (options, error) {
 			return opt, fmt.Errorf("SHARD=%s: want I/N with I from 1 to N, such as 2/4", shard)
 		}
 	}
+	switch text := os.Getenv("CORE"); text {
+	case "1":
+		opt.core = true
+	case "", "0":
+	default:
+		return opt, fmt.Errorf("CORE=%s: want 1 for the tests of .ci/run, or 0 for all", text)
+	}
 	var errPackages, errLabs error
 	opt.packages, errPackages = setting("PACKAGES", 0)
 	opt.labs, errLabs = setting("LABS", defaultLabs())
 	return opt, errors.Join(errPackages, errLabs)
+}
+
+// selects reports whether -run and CORE leave a test of a package.
+func (opt options) selects(dir string, t test) bool {
+	if opt.core && !inCore(dir, t) {
+		return false
+	}
+	return opt.run.MatchString(t.name)
 }
 
 // defaultLabs gives each lab about a core, which it nearly fills. More labs end little sooner, and their containers

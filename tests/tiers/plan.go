@@ -89,7 +89,7 @@ func (t tier) choose(packages []testPackage, opt options) (choices []choice) {
 			if i == 0 || t.packages == 1 {
 				turn++
 			}
-			if turn%opt.shards+1 == opt.shard && opt.run.MatchString(candidate.name) {
+			if turn%opt.shards+1 == opt.shard && opt.selects(p.dir, candidate) {
 				c.chosen = append(c.chosen, candidate)
 			}
 		}
@@ -151,15 +151,18 @@ func (p testPackage) job(tests []test, opt options, flags ...string) job {
 			others = append(others, t.name)
 		}
 	}
-	return job{[]string{p.dir}, append(flags, skipFlag(others, opt)...), 1}
+	var patterns []string
+	if len(others) > 0 {
+		patterns = append(patterns, "^("+strings.Join(others, "|")+")$")
+	}
+	if opt.core {
+		patterns = append(patterns, subtestsOutsideCore(p.dir)...)
+	}
+	return job{[]string{p.dir}, append(flags, skipFlag(patterns, opt)...), 1}
 }
 
-// skipFlag leaves out the named tests, and those of the user's -skip.
-func skipFlag(names []string, opt options) []string {
-	var patterns []string
-	if len(names) > 0 {
-		patterns = append(patterns, "^("+strings.Join(names, "|")+")$")
-	}
+// skipFlag leaves out the tests that match the patterns, and those of the user's -skip.
+func skipFlag(patterns []string, opt options) []string {
 	if opt.skip != "" {
 		patterns = append(patterns, opt.skip)
 	}

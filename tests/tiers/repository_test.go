@@ -65,6 +65,17 @@ func TestCIRunsEachTierOnce(t *testing.T) {
 	}
 }
 
+// Only .ci/run leaves tests out. The workflows and `make test-all` have them all.
+func TestOnlyTheGateIsCutToTheCore(t *testing.T) {
+	got := captures(`^part make (\S+) CORE=1$`, readFile(t, "../../.ci/run"))
+	if diff := cmp.Diff([]string{"test-system", "test-e2e", "test-timing"}, got); diff != "" {
+		t.Errorf("targets of .ci/run with CORE=1 (-want +got):\n%s", diff)
+	}
+	if strings.Contains(readFile(t, "../../.github/workflows/ci.yml")+partCommands(), "CORE") {
+		t.Error("the workflow ci or a part sets CORE")
+	}
+}
+
 func TestEveryLongTestIsInAPart(t *testing.T) {
 	const lists, name = `(?:LONG|ENGINES) ?= ?(\S+)`, `(Test\w+)`
 	names := func(text string) []string { return set(captures(name, strings.Join(captures(lists, text), " "))) }
@@ -108,6 +119,19 @@ func TestNamedTestsExist(t *testing.T) {
 			if !exists(dir, "^"+name) {
 				t.Errorf("the Makefile runs %s, which is no test of %s", name, dir)
 			}
+		}
+	}
+	for _, part := range core {
+		var found []string
+		for _, p := range packages {
+			for _, test := range p.tests {
+				if part.has(p.dir, test) {
+					found = append(found, test.name)
+				}
+			}
+		}
+		if len(found) < max(1, len(part.tests)) {
+			t.Errorf("core.go names %q of %s, but the tier %s has only %q", part.tests, part.dir, part.tier, found)
 		}
 	}
 	for _, tier := range tiers {

@@ -32,7 +32,7 @@ func readFile(t *testing.T, path string) string {
 
 // clearSettings hides the settings of the run that has started the test.
 func clearSettings(t *testing.T) {
-	for _, variable := range []string{"ONLY", "SHARD", "PACKAGES", "LABS", "PART", "DRAW", "PERCENT", "GOTESTSUM", "MAKEFLAGS", seedVariable} {
+	for _, variable := range []string{"ONLY", "CORE", "SHARD", "PACKAGES", "LABS", "PART", "DRAW", "PERCENT", "GOTESTSUM", "MAKEFLAGS", seedVariable} {
 		t.Setenv(variable, "")
 	}
 }
@@ -153,8 +153,32 @@ func TestPlan(t *testing.T) {
 	}
 }
 
+// CORE=1 runs the named tests without the named subtests, and all of the tier unit. Without it, everything runs.
+func TestCore(t *testing.T) {
+	enterModule(t, map[string]string{
+		"a/a_test.go": "package a" + header + `
+			func TestPure(t *testing.T) {}
+			func TestIn(t *testing.T) { need.Installed(t, "", true); t.Run("x", func(*testing.T) {}); t.Run("y", func(*testing.T) {}) }
+			func TestOut(t *testing.T) { need.Installed(t, "", true) }`,
+		"b/b_test.go": "package b" + header + `func TestOther(t *testing.T) { need.Installed(t, "", true) }`,
+	})
+	defer func(own []corePart) { core = own }(core)
+	core = []corePart{{tier: need.System, dir: "./a", tests: []string{"TestIn"}, without: []string{"TestIn/^y$"}}}
+	for setting, want := range map[string][]string{
+		"1": {"TestIn", "TestIn/x", "TestPure"},
+		"":  {"TestIn", "TestIn/x", "TestIn/y", "TestOther", "TestOut", "TestPure"},
+	} {
+		t.Setenv("CORE", setting)
+		var out strings.Builder
+		must(t, run("unit,system", []string{"-v"}, &out))
+		if diff := cmp.Diff(want, set(captures(`--- PASS: (\S+)`, out.String()))); diff != "" {
+			t.Errorf("CORE=%s (-want +got):\n%s", setting, diff)
+		}
+	}
+}
+
 func TestBadSettings(t *testing.T) {
-	for _, bad := range []string{"SHARD=0/2", "SHARD=3/2", "SHARD=1", "SHARD=1/2x", "LABS=0", "PACKAGES=many", "ONLY=nowhere"} {
+	for _, bad := range []string{"SHARD=0/2", "SHARD=3/2", "SHARD=1", "SHARD=1/2x", "LABS=0", "PACKAGES=many", "ONLY=nowhere", "CORE=yes"} {
 		clearSettings(t)
 		variable, value, _ := strings.Cut(bad, "=")
 		t.Setenv(variable, value)
