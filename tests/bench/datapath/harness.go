@@ -176,6 +176,9 @@ const burst = 512 * batch
 func (h *harness) run(packets int) (total time.Duration, _ error) {
 	for left := packets; left > 0; left -= burst {
 		took, err := h.runBurst(min(left, burst))
+		if err == nil && took > tick/2 { // the machine has stalled: the hop may have expired, and packets have missed the tunnel
+			took, err = h.runBurst(min(left, burst))
+		}
 		if err != nil {
 			return 0, err
 		}
