@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	_ "embed"
 	"encoding/binary"
 	commandline "flag"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"time"
 
 	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/features"
 	"github.com/vishvananda/netlink"
 
 	"github.com/orch-dev/orch/bpf"
@@ -22,6 +24,11 @@ import (
 )
 
 var update = commandline.Bool("update", false, "write testdata/counts.txt again")
+
+// goldenCounts is in the test's program, which tests/kernels runs without the repository.
+//
+//go:embed testdata/counts.txt
+var goldenCounts string
 
 const (
 	countsFile = "testdata/counts.txt"
@@ -32,6 +39,9 @@ const (
 // TestCounts holds the speed of the packet path without a stopwatch. It counts what each hook executes for a packet.
 func TestCounts(t *testing.T) {
 	need.BPF(t)
+	if kernelIsBefore(t, 6, 1) {
+		t.Skip("older kernels may need more helper calls to add a tunnel's header")
+	}
 	s := newCountedSite(t)
 	s.countPublishedPorts()
 	s.countTasks()
@@ -46,20 +56,29 @@ func TestCounts(t *testing.T) {
 		if err := os.WriteFile(countsFile, []byte(countsTable(s.rows)), 0o644); err != nil {
 			t.Fatal(err)
 		}
+		return
 	}
-	golden, err := os.ReadFile(countsFile)
-	if err != nil {
-		t.Fatal(err)
-	}
-	want, got := strings.Split(string(golden), "\n"), strings.Split(countsTable(s.rows), "\n")
+	want, got := strings.Split(goldenCounts, "\n"), strings.Split(countsTable(s.rows), "\n")
 	if len(got) != len(want) {
 		t.Fatalf("%s has other packets; go test -run TestCounts -update writes it again", countsFile)
 	}
 	for i := range want {
+		if strings.Contains(want[i], "IPv6") && kernelIsBefore(t, 6, 16) {
+			continue // it needs more helper calls for checksums, and to remove a tunnel's header
+		}
 		if !agrees(want[i], got[i]) {
 			t.Errorf("the work for a packet has changed. If that is meant, run go test -run TestCounts -update\n      %s\nwant  %s\ngot   %s", want[0], want[i], got[i])
 		}
 	}
+}
+
+func kernelIsBefore(t *testing.T, major, minor uint32) bool {
+	t.Helper()
+	version, err := features.LinuxVersionCode()
+	if err != nil {
+		t.Fatal(err)
+	}
+	return version < major<<16|minor<<8
 }
 
 // agrees compares two lines of the table. Only the instructions, in the last column, may differ a little.
@@ -132,11 +151,11 @@ func newCountedSite(t *testing.T) *countedSite {
 		t.Fatal(err)
 	}
 	s := &countedSite{t: t, meter: newMeter(t), counted: map[string]bool{}}
-	// These constants work on every kernel, and are those of Linux 5.12 to 7.2.
 	spec, err := prepareSpec(smallConfig.withDefaults(), 1)
 	if err != nil {
 		t.Fatal(err)
 	}
+	// The loader chooses these constants by the kernel. The counts are for those of Linux 6.1 to 7.2.
 	for name, value := range map[string]bool{"keeps_marks": true, "peer_keeps_mtu": false} {
 		if err := spec.Variables[name].Set(value); err != nil {
 			t.Fatal(err)
