@@ -98,6 +98,20 @@ func TestEveryFieldHasARow(t *testing.T) {
 	}
 }
 
+// A leader of 0.4 checks the keys of its own version, but drops those of 0.5 unseen.
+func TestUsesUnknownToAManager(t *testing.T) {
+	today := &Node{Hostname: "new", Role: RoleManager, Info: NodeInfo{}.WithFeatures()}
+	older := &Node{Hostname: "old", Role: RoleManager, Info: NodeInfo{}.WithFeatures()}
+	older.Info.Features = slices.DeleteFunc(slices.Clone(older.Info.Features), func(f NodeFeature) bool { return f == FeatureOutliers })
+	uses := (&DeployRequest{Message: "hello", Services: []ServiceSpec{{Name: "web", Balance: Balance{KeepOutliers: true}}}}).Uses()
+	if unknown := uses.UnknownTo([]*Node{today}); len(unknown) != 0 {
+		t.Errorf("today's manager does not know %s", unknown[0].name)
+	}
+	if unknown := uses.UnknownTo([]*Node{today, older}); len(unknown) != 1 || unknown[0].name != "`x-orch.eject`" {
+		t.Errorf("the older manager does not know %d uses, want only eject", len(unknown))
+	}
+}
+
 func TestRefusalsNameKeysAndNodes(t *testing.T) {
 	old := NodeInfo{FrontDoor: true, NetworkModes: true}
 	node := func(name string, role Role, state NodeState, info NodeInfo) *Node {

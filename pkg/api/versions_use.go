@@ -86,6 +86,11 @@ func (uses Uses) Check(nodes []*Node) error {
 	return Refuse(CodeConflict, problems)
 }
 
+// UnknownTo returns the uses that one of these managers would drop. As the leader, that manager cannot check them.
+func (uses Uses) UnknownTo(managers []*Node) Uses {
+	return slices.DeleteFunc(slices.Clone(uses), func(u Use) bool { return len(without(managers, u.feature)) == 0 })
+}
+
 func (u Use) needs(n *Node) bool {
 	switch {
 	case n.Role == RoleManager, u.needed == allNodes:

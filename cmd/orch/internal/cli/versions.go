@@ -33,9 +33,10 @@ func CheckVersions(cmd *cobra.Command, c *Daemon, req api.Versioned) error {
 			nodes = append(nodes, n)
 		}
 	}
-	// From version 0.4 on, the leader makes this check. It also knows which keys a service already has.
-	if !slices.ContainsFunc(nodes, func(n *api.Node) bool { return n.Role == api.RoleManager && !n.Info.Has(api.FeatureVersionCheck) }) {
-		return nil
+	// From version 0.4 on, the leader checks the keys that it knows. It also knows which keys a service already has.
+	managers := slices.DeleteFunc(slices.Clone(nodes), func(n *api.Node) bool { return n.Role != api.RoleManager })
+	if !slices.ContainsFunc(managers, func(n *api.Node) bool { return !n.Info.Has(api.FeatureVersionCheck) }) {
+		uses = uses.UnknownTo(managers)
 	}
 	if err := uses.Check(nodes); err != nil {
 		return fmt.Errorf("nothing was changed:\n%w", err)
