@@ -157,7 +157,7 @@ func register(r asm.Register) registers { return 1 << r }
 func (r registers) count() int          { return bits.OnesCount16(uint16(r)) }
 func (r registers) first() asm.Register { return asm.Register(bits.TrailingZeros16(uint16(r))) }
 
-// registersOf returns the registers that an instruction may read, and those that it overwrites.
+// registersOf returns the registers that an instruction may read, and the registers that it overwrites.
 func registersOf(ins asm.Instruction) (reads, overwrites registers) {
 	op, class := ins.OpCode, ins.OpCode.Class()
 	dst, src := register(ins.Dst), register(ins.Src)
@@ -189,7 +189,7 @@ type listing struct {
 	live    []registers // before each instruction
 }
 
-// A block is the instructions from one index to before another. All of them run if the first one does.
+// A block is a basic block: the instructions with an index in [from, to). Only its last instruction can branch.
 type block struct{ from, to int }
 
 func newListing(code asm.Instructions) *listing {

@@ -55,7 +55,7 @@ var releasedStates = []struct {
 	{name: "cb3ba01-rehearsal"},
 	// Format 8. All that cb3ba01 has, named lists with their rules, and a second mirror with each kind of trouble.
 	{name: "97ace29"},
-	// Two nodes, of which a round of reboots has taken one.
+	// Two nodes. `orch cluster reboot` has drained the worker.
 	{name: "97ace29-reboot"},
 	// One node after `orch cluster restore --rehearse`, with the record of a rewind.
 	{name: "97ace29-rehearsal"},

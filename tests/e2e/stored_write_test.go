@@ -94,7 +94,7 @@ func (c *cluster) keepReboot(t *testing.T, commit string) {
 	take(api.RebootFinish)
 }
 
-// addLists adds two named lists, and rules that use one of them.
+// addLists adds the named lists office and bans, and rules that use office.
 func (c *cluster) addLists(t *testing.T) {
 	t.Helper()
 	set := func(ranges string, args ...string) {

@@ -130,7 +130,7 @@ func (d *daemon) saveManagers(addrs []string) {
 	}
 }
 
-// newerFeatures are those that the model's older nodes lack.
+// newerFeatures lists the features that the model's older nodes lack.
 var newerFeatures = []api.NodeFeature{api.FeatureVersionCheck, api.FeatureReceipts, api.FeatureVolumeRecords, api.FeatureAbsence, api.FeatureMirrorMarks, api.FeatureReboots}
 
 // info describes the node to its agent.
