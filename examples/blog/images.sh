@@ -47,7 +47,8 @@ build() {
 		echo "$1: up to date"
 		return
 	fi
-	tar -C "$2" -c . | DOCKER_BUILDKIT=0 "$docker" build --quiet --label "$label=$content" --tag "$1" - >"$work/log" 2>&1 || {
+	# The builder's search of its cache fails if any image is removed meanwhile.
+	tar -C "$2" -c . | DOCKER_BUILDKIT=0 "$docker" build --quiet --no-cache --label "$label=$content" --tag "$1" - >"$work/log" 2>&1 || {
 		cat "$work/log" >&2
 		die "cannot build $1"
 	}

@@ -12,18 +12,18 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	buildcache "github.com/moby/moby/api/types/build"
 	"github.com/moby/moby/client"
 
 	"github.com/orch-dev/orch/pkg/doctor"
 	"github.com/orch-dev/orch/pkg/lab"
+	"github.com/orch-dev/orch/tests/buildcache"
 )
 
 // One command deploys from source to a cluster without a registry: the local engine builds
 // the image, and orch copies it to a node with another engine.
 func TestTwoEngines(t *testing.T) {
 	t.Parallel()
-	cleanBuilds(t)
+	buildcache.Clean(t, docker.Client)
 	second := startEngine(t)
 	var images []string // built and pulled images
 	t.Cleanup(func() {
@@ -172,37 +172,6 @@ func sourceTree(t *testing.T) string {
 		}
 	}
 	return dir
-}
-
-// cleanBuilds removes the build cache that the test leaves.
-func cleanBuilds(t *testing.T) {
-	t.Helper()
-	records := func() []buildcache.CacheRecord {
-		usage, err := docker.DiskUsage(context.Background(), client.DiskUsageOptions{BuildCache: true, Verbose: true})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return usage.BuildCache.Items
-	}
-	var before []string
-	for _, r := range records() {
-		before = append(before, r.ID)
-	}
-	t.Cleanup(func() {
-		await(t, patience, "the build cache is removed", func() error {
-			left := slices.DeleteFunc(records(), func(r buildcache.CacheRecord) bool { return slices.Contains(before, r.ID) })
-			for _, r := range left {
-				opts := client.BuildCachePruneOptions{All: true, Filters: client.Filters{}.Add("id", r.ID)}
-				if _, err := docker.BuildCachePrune(context.Background(), opts); err != nil {
-					return err
-				}
-			}
-			if len(left) > 0 {
-				return fmt.Errorf("%d records were left", len(left))
-			}
-			return nil
-		})
-	})
 }
 
 // removeImage removes an image and its intermediate images.

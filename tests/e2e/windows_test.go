@@ -14,6 +14,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/orch-dev/orch/pkg/lab"
+	"github.com/orch-dev/orch/tests/buildcache"
 	"github.com/orch-dev/orch/tests/debian"
 )
 
@@ -22,7 +23,7 @@ func TestWindows(t *testing.T) {
 	if os.Getenv("ORCH_WINDOWS") == "" {
 		t.Skip("make test-windows runs this test")
 	}
-	cleanBuilds(t)
+	buildcache.Clean(t, docker.Client)
 	w := newWine(t)
 	image := fmt.Sprint("windows-", os.Getpid())
 	t.Cleanup(func() { removeImage(t, docker, image) })

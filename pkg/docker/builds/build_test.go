@@ -21,6 +21,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/docker/internal/dockertest"
+	"github.com/orch-dev/orch/tests/buildcache"
 )
 
 func TestBuildContext(t *testing.T) {
@@ -79,7 +80,7 @@ func TestBuildContext(t *testing.T) {
 func TestBuild(t *testing.T) {
 	e := newBuilder(t, "")
 	name := strings.Replace(testImage, "docker-", "build-", 1)
-	cleanBuilds(t, e)
+	buildcache.Clean(t, e.cli())
 	t.Cleanup(func() { removeImage(e, name) })
 	dir := dockertest.Tree(t, map[string]string{
 		"Dockerfile": "FROM scratch\nARG VERSION=none\nLABEL version=$VERSION\nCOPY data /data\n", "data": "one",
@@ -118,7 +119,7 @@ func TestBuild(t *testing.T) {
 
 func TestBuildFails(t *testing.T) {
 	e := newBuilder(t, "")
-	cleanBuilds(t, e)
+	buildcache.Clean(t, e.cli())
 	dir := dockertest.Tree(t, map[string]string{"Dockerfile": "FROM scratch\nCOPY nothing /\n"})
 	for _, tt := range []struct {
 		build api.ImageBuild
@@ -141,7 +142,7 @@ func TestBuildFails(t *testing.T) {
 // An engine without BuildKit builds with its classic builder. Keys that need BuildKit are refused.
 func TestBuildWithoutBuildKit(t *testing.T) {
 	e := newBuilder(t, "")
-	cleanBuilds(t, e)
+	buildcache.Clean(t, e.cli())
 	engine := e.cli().DaemonHost()
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		_, addr, _ := strings.Cut(engine, "://")
@@ -162,6 +163,7 @@ func TestBuildWithoutBuildKit(t *testing.T) {
 	classic := newBuilder(t, "tcp://"+without.Listener.Addr().String())
 
 	b := &api.ImageBuild{Name: strings.Replace(testImage, "docker-", "classic-", 1), Context: dockertest.Tree(t, map[string]string{"data": "one"}), Inline: "FROM scratch\nCOPY data /data\n"}
+	b.NoCache = true // the classic builder's search of its cache fails if another test removes any image meanwhile
 	t.Cleanup(func() { removeImage(e, b.Name) })
 	var said bytes.Buffer
 	if _, err := classic.Build(t.Context(), b, &said); err != nil {
@@ -181,7 +183,7 @@ func TestBuildWithoutBuildKit(t *testing.T) {
 // Engine 20.10 does not tell its host's address, but its classic builder knows it.
 func TestBuildHostGateway(t *testing.T) {
 	e := newBuilder(t, "")
-	cleanBuilds(t, e)
+	buildcache.Clean(t, e.cli())
 	out, err := builds(t, e, api.ImageBuild{ExtraHosts: []string{"machine:host-gateway"}}, "FROM BASE\n"+`RUN ["/app", "read", "/etc/hosts"]`)
 	if err != nil || !strings.Contains(out, `\tmachine`) {
 		t.Errorf("%v:\n%s", err, out)

@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"io"
 	"log"
-	"maps"
 	"net/http"
 	"net/http/cgi"
 	"net/http/httptest"
@@ -22,57 +21,17 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-containerregistry/pkg/registry"
 	"github.com/moby/moby/client"
-	"github.com/moby/moby/client/pkg/versions"
 	"golang.org/x/crypto/ssh"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/docker/internal/dockertest"
 	"github.com/orch-dev/orch/pkg/docker/internal/imagetar"
+	"github.com/orch-dev/orch/tests/buildcache"
 	"github.com/orch-dev/orch/tests/need"
 )
-
-// cleanBuilds removes the build cache that the test leaves.
-func cleanBuilds(t *testing.T, e *Builder) {
-	t.Helper()
-	records := func() map[string]bool {
-		usage, err := e.cli().DiskUsage(context.Background(), client.DiskUsageOptions{BuildCache: true, Verbose: true})
-		if err != nil {
-			t.Fatal(err)
-		}
-		ids := map[string]bool{}
-		for _, r := range usage.BuildCache.Items {
-			// Engine 29 never releases what a failed step has used, also after a failed `docker build`.
-			if leaked := r.InUse && !versions.LessThan(e.cli().ClientVersion(), "1.52"); !leaked {
-				ids[r.ID] = true
-			}
-		}
-		return ids
-	}
-	before := records()
-	t.Cleanup(func() {
-		// The engine keeps a record while another record or a running step needs it, so try again.
-		for deadline := time.Now().Add(dockertest.Patience); ; time.Sleep(20 * time.Millisecond) {
-			left := records()
-			maps.DeleteFunc(left, func(id string, _ bool) bool { return before[id] })
-			if len(left) == 0 {
-				return
-			}
-			if time.Now().After(deadline) {
-				t.Fatalf("%d records of the build cache are left", len(left))
-			}
-			for id := range left {
-				opts := client.BuildCachePruneOptions{All: true, Filters: client.Filters{}.Add("id", id)}
-				if _, err := e.cli().BuildCachePrune(context.Background(), opts); err != nil {
-					t.Fatal(err)
-				}
-			}
-		}
-	})
-}
 
 // builds builds a Dockerfile from the test image and returns what the build printed.
 func builds(t *testing.T, e *Builder, b api.ImageBuild, dockerfile string) (string, error) {
@@ -90,7 +49,7 @@ func builds(t *testing.T, e *Builder, b api.ImageBuild, dockerfile string) (stri
 
 func TestBuildKit(t *testing.T) {
 	e := newBuilder(t, "")
-	cleanBuilds(t, e)
+	buildcache.Clean(t, e.cli())
 	dir := dockertest.Tree(t, map[string]string{"token": "hunter2\n", "other/data": "of another directory"})
 	if err := os.WriteFile(filepath.Join(dir, "key"), privateKey(t), 0o600); err != nil {
 		t.Fatal(err)
@@ -133,7 +92,7 @@ func TestBuildKit(t *testing.T) {
 // A Dockerfile's own .dockerignore replaces the directory's.
 func TestBuildIgnores(t *testing.T) {
 	e := newBuilder(t, "")
-	cleanBuilds(t, e)
+	buildcache.Clean(t, e.cli())
 	dir := dockertest.Tree(t, map[string]string{
 		"a": "a", "b": "b", ".dockerignore": "a\n", "Own.dockerignore": "b\n",
 		"Dockerfile": "FROM scratch\nARG FILE\nCOPY $FILE /\n", "Own": "FROM scratch\nARG FILE\nCOPY $FILE /\n",
@@ -166,7 +125,7 @@ func privateKey(t *testing.T) []byte {
 // A failed build shows the failing step's output and its place in the Dockerfile.
 func TestBuildStepFails(t *testing.T) {
 	e := newBuilder(t, "")
-	cleanBuilds(t, e)
+	buildcache.Clean(t, e.cli())
 	out, err := builds(t, e, api.ImageBuild{}, "FROM BASE\n\n"+`RUN ["/app", "read", "/missing"]`+"\n")
 	if err == nil || !strings.Contains(err.Error(), `: executor failed running`) && !strings.Contains(err.Error(), "did not complete successfully: exit code: ") {
 		t.Errorf("the error is %v", err)
@@ -199,7 +158,7 @@ func (c *canceler) Write(p []byte) (int, error) {
 
 func TestBuildCanceled(t *testing.T) {
 	e := newBuilder(t, "")
-	cleanBuilds(t, e)
+	buildcache.Clean(t, e.cli())
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	b := &api.ImageBuild{Name: "orch-test/canceled:1", Context: t.TempDir(), Inline: "FROM " + testImage + "\n" + `RUN ["/app", "serve"]`}
@@ -212,7 +171,7 @@ func TestBuildCanceled(t *testing.T) {
 // The engine fetches a context from a URL by itself.
 func TestBuildRemoteContext(t *testing.T) {
 	e := newBuilder(t, "")
-	cleanBuilds(t, e)
+	buildcache.Clean(t, e.cli())
 	archive, err := imagetar.Pack([]imagetar.File{{Name: "Dockerfile", Mode: 0o644, Data: []byte("FROM " + testImage + "\nCOPY data /data\n" + `RUN ["/app", "read", "/data"]`)}, {Name: "data", Mode: 0o644, Data: []byte("from afar")}})
 	if err != nil {
 		t.Fatal(err)
@@ -228,7 +187,7 @@ func TestBuildRemoteContext(t *testing.T) {
 func TestBuildGitContext(t *testing.T) {
 	git := need.Program(t, "git")
 	e := newBuilder(t, "")
-	cleanBuilds(t, e)
+	buildcache.Clean(t, e.cli())
 	source := dockertest.Tree(t, map[string]string{"web/Dockerfile": "FROM " + testImage + "\nCOPY data /data\n" + `RUN ["/app", "read", "/data"]`, "web/data": "from git"})
 	for _, args := range [][]string{
 		{"init", "-q", "-b", "main"}, {"add", "."},
@@ -252,7 +211,7 @@ func TestBuildGitContext(t *testing.T) {
 // Only containerd's image store keeps an image for several platforms, and exports the cache.
 func TestBuildPlatforms(t *testing.T) {
 	e := newBuilder(t, "")
-	cleanBuilds(t, e)
+	buildcache.Clean(t, e.cli())
 	info, err := e.cli().Info(t.Context(), client.InfoOptions{})
 	if err != nil {
 		t.Fatal(err)
@@ -284,7 +243,7 @@ func TestBuildPlatforms(t *testing.T) {
 // Private base images are pulled with the credentials of `docker login`.
 func TestBuildPrivateBase(t *testing.T) {
 	e := newBuilder(t, "")
-	cleanBuilds(t, e)
+	buildcache.Clean(t, e.cli())
 	store := registry.New(registry.Logger(log.New(io.Discard, "", 0)))
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if user, password, _ := r.BasicAuth(); user != "ci" || password != "hunter2" {

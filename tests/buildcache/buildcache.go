@@ -1,0 +1,86 @@
+// Package buildcache removes what a test's builds leave in an engine's build cache.
+package buildcache
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"net"
+	"testing"
+	"time"
+
+	buildkit "github.com/moby/buildkit/client"
+	"github.com/moby/moby/client"
+	"github.com/moby/moby/client/pkg/versions"
+
+	"github.com/orch-dev/orch/pkg/wait"
+)
+
+// patience is the limit for the removal on a busy machine.
+const patience = time.Minute
+
+// Clean removes, when the test ends, the records that the cache does not have now.
+func Clean(t *testing.T, engine *client.Client) {
+	t.Helper()
+	before, err := records(t.Context(), engine)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		defer cancel()
+		if err := removeAllBut(ctx, engine, before); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// removeAllBut takes several rounds, because the engine keeps a record while another record or a running step needs it.
+func removeAllBut(ctx context.Context, engine *client.Client, kept map[string]bool) error {
+	for {
+		left, err := records(ctx, engine)
+		if err != nil {
+			return err
+		}
+		maps.DeleteFunc(left, func(id string, _ bool) bool { return kept[id] })
+		if len(left) == 0 {
+			return nil
+		}
+		for id := range left {
+			opts := client.BuildCachePruneOptions{All: true, Filters: client.Filters{}.Add("id", id)}
+			if _, err := engine.BuildCachePrune(ctx, opts); err != nil {
+				return fmt.Errorf("remove record %s of the build cache: %w", id, err)
+			}
+		}
+		if !wait.Sleep(ctx, 20*time.Millisecond) {
+			return fmt.Errorf("%d records of the build cache are left", len(left))
+		}
+	}
+}
+
+// records returns the IDs of the records that can be removed.
+//
+// It asks BuildKit, and not for the engine's disk usage. Engine 20.10 would also measure all images, containers and
+// volumes then. That fails if another test changes one of them meanwhile.
+func records(ctx context.Context, engine *client.Client) (map[string]bool, error) {
+	kit, err := buildkit.New(ctx, "", buildkit.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
+		return engine.DialHijack(ctx, "/grpc", "h2c", nil)
+	}))
+	if err != nil {
+		return nil, fmt.Errorf("connect to BuildKit: %w", err)
+	}
+	defer kit.Close()
+	all, err := kit.DiskUsage(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list the build cache: %w", err)
+	}
+	// Engine 29 never releases what a failed step has used, also after a failed `docker build`.
+	leaks := !versions.LessThan(engine.ClientVersion(), "1.52")
+	ids := map[string]bool{}
+	for _, r := range all {
+		if !r.InUse || !leaks {
+			ids[r.ID] = true
+		}
+	}
+	return ids, nil
+}
