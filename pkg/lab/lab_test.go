@@ -397,7 +397,7 @@ func run(t *testing.T, l *Lab, node string) string {
 		t.Fatal(err)
 	}
 	made, err := docker.ContainerCreate(ctx, client.ContainerCreateOptions{
-		Config:     &container.Config{Image: image(t, l.options.Name), Cmd: []string{"/sleep"}, Labels: labels, NetworkDisabled: true},
+		Config:     &container.Config{Image: image(t, l.options.Name+node), Cmd: []string{"/sleep"}, Labels: labels, NetworkDisabled: true},
 		HostConfig: &container.HostConfig{Binds: []string{volume + ":/data"}},
 	})
 	if err != nil {

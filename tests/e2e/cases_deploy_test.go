@@ -1,12 +1,14 @@
 package e2e
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/moby/moby/client"
 	"golang.org/x/sys/unix"
 )
 
@@ -35,7 +37,13 @@ func testRebuilt(t *testing.T, d *desk) {
 	if diff := cmp.Diff(containerIDs(before), containerIDs(d.mustServe(t, "rebuilt_web"))); diff != "" {
 		t.Errorf("a deploy that changes nothing replaced containers (-before +after):\n%s", diff)
 	}
+	old, err := d.engine.ImageInspect(t.Context(), probeImage("site"))
+	mustDo(t, err)
 	build("new")
+	t.Cleanup(func() { // the sweep finds images by their names
+		_, err := d.engine.ImageTag(context.Background(), client.ImageTagOptions{Source: old.ID, Target: probeImage("replaced")})
+		mustDo(t, err)
+	})
 	d.do(t, []string{"rebuilt_web: updated"}, "deploy", "rebuilt")
 	for _, task := range d.mustServe(t, "rebuilt_web") {
 		if id, err := d.inside(t, task).whoami("127.0.0.1:8080"); err != nil || id.Version != "new" {
