@@ -82,6 +82,8 @@ type Info struct {
 	// Inactive is set on a machine that lacks its node's address, or is a copy of another one. It has the reason, a
 	// colon and the advice.
 	Inactive string `json:"inactive,omitempty"`
+	// LeaderFeatures are the features of the leader's version. Only managers report them, from version 0.6.0 on.
+	LeaderFeatures []NodeFeature `json:"leaderFeatures,omitempty"`
 }
 
 // RaftInfo is a manager's view of its Raft group.

@@ -121,6 +121,7 @@ func (n *node) Info(ctx context.Context, _ *api.Empty) (*api.Info, error) {
 		leader, _, known := g.raft.Leader()
 		if info.NoLeader = !known; known && view.Nodes[leader] != nil {
 			info.Leader = view.Nodes[leader].Hostname
+			info.LeaderFeatures = view.Nodes[leader].Info.Features
 		}
 	}
 	if info.NoLeader {

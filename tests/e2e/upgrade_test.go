@@ -82,9 +82,13 @@ func testUpgrade(t *testing.T, commit string, nodes int) {
 		}
 	}
 	leader := c.leader(t, "n1")
+	c.triesAsDeployer(t, leader, commit)
 	for _, node := range c.names(leader) {
 		install(node)
 		step(node, thisVersion)
+	}
+	if c.leader(t, "n1") == leader { // now upgraded managers forward to the released one
+		c.triesAsDeployer(t, leader, commit)
 	}
 	c.triesRules(t, leader, commit)
 	step(leader, commit) // now an upgraded manager leads the last released one

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/lab"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
@@ -63,6 +64,26 @@ func (c *cluster) refusesNewerKeys(t *testing.T, commit string) {
 	}
 	if stacks := c.run(t, "n1", "stack", "ls"); strings.Contains(stacks, "newer") {
 		t.Errorf("a refused deploy has made a stack:\n%s", stacks)
+	}
+}
+
+// triesAsDeployer plans a key of version 0.5 as a deployer, while the node old runs a release and leads. A deployer
+// may not list the nodes, but the key must still be refused if that release would drop it.
+func (c *cluster) triesAsDeployer(t *testing.T, old, commit string) {
+	t.Helper()
+	version := releasedVersions[commit]
+	if version < "0.3" { // it has no deployers
+		return
+	}
+	access, file := filepath.Join(t.TempDir(), "ci.orch"), filepath.Join(t.TempDir(), "compose.yaml")
+	mustDo(t, os.WriteFile(file, []byte("services: {app: {image: none, x-orch: {eject: false}}}"), 0o600))
+	c.run(t, old, "user", "add", "ci", "--role", "deployer", "--stack", "piped", "--grant", "image=none", "--output", access)
+	defer c.run(t, old, "user", "rm", "ci")
+	const deploy = `env -u ORCH_HOST ORCH_ACCESS="$1" HOME="$3" "$0" deploy --plan --resolve-image never -c "$2" piped 2>&1`
+	out, err := c.Exec(t.Context(), lab.ClientName, "sh", "-c", deploy, c.orch, access, file, t.TempDir())
+	refused := err != nil && regexp.MustCompile("x-orch.eject.* needs orch 0.5: upgrade ").Match(out)
+	if known := version >= "0.5"; (known && err != nil) || (!known && !refused) {
+		t.Errorf("a deployer's eject, while %s leads with version %s: %v\n%s", old, version, err, out)
 	}
 }
 

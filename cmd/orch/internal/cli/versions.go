@@ -18,20 +18,9 @@ func CheckVersions(cmd *cobra.Command, c *Daemon, req api.Versioned) error {
 	if len(uses) == 0 {
 		return nil
 	}
-	list, err := Call(cmd, c, api.CallNodes, &api.NodesRequest{})
-	switch {
-	case api.CodeOf(err) == api.CodeDenied, errors.Is(err, rpc.ErrUnknownProcedure):
-		// A deployer may not list nodes, but its managers have version 0.3 or later.
-		// For any other caller, the request itself will fail with a better message.
-		return nil
-	case err != nil:
+	nodes, err := knownNodes(cmd, c)
+	if err != nil {
 		return err
-	}
-	var nodes []*api.Node
-	for i := range list.Nodes {
-		if n := &list.Nodes[i].Node; n.Info.OrchVersion != "" { // a new node has not reported yet
-			nodes = append(nodes, n)
-		}
 	}
 	// From version 0.4 on, the leader checks the keys that it knows. It also knows which keys a service already has.
 	managers := slices.DeleteFunc(slices.Clone(nodes), func(n *api.Node) bool { return n.Role != api.RoleManager })
@@ -42,4 +31,41 @@ func CheckVersions(cmd *cobra.Command, c *Daemon, req api.Versioned) error {
 		return fmt.Errorf("nothing was changed:\n%w", err)
 	}
 	return nil
+}
+
+// knownNodes returns the nodes whose versions the caller can learn.
+func knownNodes(cmd *cobra.Command, c *Daemon) ([]*api.Node, error) {
+	list, err := Call(cmd, c, api.CallNodes, &api.NodesRequest{})
+	switch {
+	case api.CodeOf(err) == api.CodeDenied: // a deployer may not list nodes
+		return managersOnTheWay(cmd, c)
+	case errors.Is(err, rpc.ErrUnknownProcedure): // the request itself will fail with a better message
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	var nodes []*api.Node
+	for i := range list.Nodes {
+		if n := &list.Nodes[i].Node; n.Info.OrchVersion != "" { // a new node has not reported yet
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes, nil
+}
+
+// managersOnTheWay returns the manager that answers the caller, and the leader if that manager reports its features.
+func managersOnTheWay(cmd *cobra.Command, c *Daemon) ([]*api.Node, error) {
+	info, err := Call(cmd, c, api.CallInfo, &api.Empty{})
+	switch {
+	case api.CodeOf(err) == api.CodeDenied: // the request itself will fail with a better message
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	managers := []*api.Node{&info.Node}
+	if len(info.LeaderFeatures) > 0 {
+		leader := &api.Node{Hostname: info.Leader, Role: api.RoleManager, Info: api.NodeInfo{Features: info.LeaderFeatures}}
+		managers = append(managers, leader)
+	}
+	return managers, nil
 }
