@@ -19,17 +19,29 @@ import (
 // patience is the limit for the removal on a busy machine.
 const patience = time.Minute
 
-// Clean removes, when the test ends, the records that the cache does not have now.
+// Mark notes the records that the cache has now. remove removes all others.
+func Mark(ctx context.Context, engine *client.Client) (remove func() error, err error) {
+	before, err := records(ctx, engine)
+	if err != nil {
+		return nil, err
+	}
+	return func() error {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+		defer cancel()
+		return removeAllBut(ctx, engine, before)
+	}, nil
+}
+
+// Clean removes the new records when the test ends. Parallel tests would remove each other's records, so their
+// package calls Mark instead.
 func Clean(t *testing.T, engine *client.Client) {
 	t.Helper()
-	before, err := records(t.Context(), engine)
+	remove, err := Mark(t.Context(), engine)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
-		defer cancel()
-		if err := removeAllBut(ctx, engine, before); err != nil {
+		if err := remove(); err != nil {
 			t.Error(err)
 		}
 	})

@@ -16,14 +16,12 @@ import (
 
 	"github.com/orch-dev/orch/pkg/doctor"
 	"github.com/orch-dev/orch/pkg/lab"
-	"github.com/orch-dev/orch/tests/buildcache"
 )
 
 // One command deploys from source to a cluster without a registry: the local engine builds
 // the image, and orch copies it to a node with another engine.
 func TestTwoEngines(t *testing.T) {
 	t.Parallel()
-	buildcache.Clean(t, docker.Client)
 	second := startEngine(t)
 	var images []string // built and pulled images
 	t.Cleanup(func() {

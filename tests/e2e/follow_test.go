@@ -20,7 +20,6 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/lab"
-	"github.com/orch-dev/orch/tests/buildcache"
 	"github.com/orch-dev/orch/tests/chromium"
 )
 
@@ -358,7 +357,6 @@ func (f *followLab) build(t *testing.T) followCheck {
 	if os.Getenv("ORCH_FOLLOW_BUILDS") == "" {
 		return followCheck{}
 	}
-	buildcache.Clean(t, docker.Client)
 	dir, image := t.TempDir(), fmt.Sprintf("follow-%d-%d", os.Getpid(), time.Now().Unix())
 	mustDo(t, os.Link(probeProgram, filepath.Join(dir, "probe")))
 	mustDo(t, os.WriteFile(filepath.Join(dir, "Dockerfile"), []byte("FROM scratch\nCOPY probe /probe\nRUN [\"/probe\", \"count\", \"200\", \""+image+"\"]\n"), 0o600))

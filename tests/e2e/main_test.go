@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/orch-dev/orch/pkg/lab"
+	"github.com/orch-dev/orch/tests/buildcache"
 	"github.com/orch-dev/orch/tests/need"
 )
 
@@ -50,7 +51,17 @@ func runTests(m *testing.M) int {
 		fmt.Fprintln(os.Stderr, "prepare the tests:", err)
 		return 1
 	}
-	return m.Run()
+	removeBuilds, err := buildcache.Mark(ctx, docker.Client)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "prepare the tests:", err)
+		return 1
+	}
+	status := m.Run()
+	if err := removeBuilds(); err != nil {
+		fmt.Fprintln(os.Stderr, "remove what the tests built:", err)
+		return 1
+	}
+	return status
 }
 
 // sweep removes everything that this process created, and what killed runs left behind.

@@ -14,7 +14,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/orch-dev/orch/pkg/lab"
-	"github.com/orch-dev/orch/tests/buildcache"
 	"github.com/orch-dev/orch/tests/debian"
 )
 
@@ -23,7 +22,6 @@ func TestWindows(t *testing.T) {
 	if os.Getenv("ORCH_WINDOWS") == "" {
 		t.Skip("make test-windows runs this test")
 	}
-	buildcache.Clean(t, docker.Client)
 	w := newWine(t)
 	image := fmt.Sprint("windows-", os.Getpid())
 	t.Cleanup(func() { removeImage(t, docker, image) })
