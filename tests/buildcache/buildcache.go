@@ -72,8 +72,8 @@ func removeAllBut(ctx context.Context, engine *client.Client, kept map[string]bo
 
 // records returns the IDs of the records that can be removed.
 //
-// It asks BuildKit, and not for the engine's disk usage. Engine 20.10 would also measure all images, containers and
-// volumes then. That fails if another test changes one of them meanwhile.
+// It asks BuildKit directly. For the engine's disk usage, Engine 20.10 also measures all images, containers and
+// volumes. That call fails if another test removes an image meanwhile.
 func records(ctx context.Context, engine *client.Client) (map[string]bool, error) {
 	kit, err := buildkit.New(ctx, "", buildkit.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) {
 		return engine.DialHijack(ctx, "/grpc", "h2c", nil)
