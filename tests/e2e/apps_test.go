@@ -52,7 +52,7 @@ func newAppOn(t *testing.T, options lab.Options, stack string, programs ...image
 		need.FromApt(t, string(program), program.Unpacked())
 		image := probeImage(string(program)) // a name that sweep removes
 		a.env = append(a.env, strings.ToUpper(string(program))+"_IMAGE="+image)
-		imports.Go(func() error { return program.Import(t.Context(), docker.Client, image) })
+		imports.Go(func() error { return importOnce(program, image) })
 	}
 	a.cluster = newCluster(t, options)
 	if err := imports.Wait(); err != nil {

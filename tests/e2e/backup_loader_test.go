@@ -16,7 +16,7 @@ func TestDumpRestores(t *testing.T) {
 	t.Parallel()
 	need.FromApt(t, "PostgreSQL", images.PostgreSQL.Unpacked())
 	image := probeImage("loader-postgres")
-	mustDo(t, images.PostgreSQL.Import(t.Context(), docker.Client, image))
+	mustDo(t, importOnce(images.PostgreSQL, image))
 	a := newArchive(t, lab.Options{Nodes: 1, Managers: 1})
 	a.addS3(t)
 	with := func(env ...string) *desk {

@@ -34,7 +34,7 @@ func TestBusyDisk(t *testing.T) {
 	}
 	a := newArchive(t, lab.Options{Nodes: 3, Managers: 3})
 	image := probeImage(string(images.PostgreSQL)) // a name that sweep removes
-	mustDo(t, images.PostgreSQL.Import(t.Context(), docker.Client, image))
+	mustDo(t, importOnce(images.PostgreSQL, image))
 	a.env = append(a.env, "POSTGRES_IMAGE="+image, "RELEASE=first")
 	a.addSFTP(t)
 	deploy := []string{"deploy", "--timeout", "5m", "-c", "busy.yaml", "busy"}

@@ -25,7 +25,7 @@ func newMirroredDatabase(t *testing.T, env string, mirrors ...string) *mirroredD
 	d := &mirroredDatabase{newMirrorCase(t, lab.Options{Nodes: 3}), mirrors}
 	need.FromApt(t, "PostgreSQL", images.PostgreSQL.Unpacked())
 	image := probeImage("loader-postgres")
-	mustDo(t, images.PostgreSQL.Import(t.Context(), docker.Client, image))
+	mustDo(t, importOnce(images.PostgreSQL, image))
 	d.env = append(d.env, env, "VERSION=1", "POSTGRES_IMAGE="+image)
 	d.do(t, nil, "deploy", "--timeout", "5m", "-c", "loader.yaml", "-c", "mirror-loader.yaml", "up")
 	d.awaitDatabase(t)

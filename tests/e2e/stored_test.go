@@ -55,7 +55,7 @@ func (c *cluster) useShopImages(t *testing.T) {
 	t.Helper()
 	need.Installed(t, "the packages of PostgreSQL, which `make deps` unpacks on a system with apt", images.PostgreSQL.Unpacked())
 	postgres := probeImage("stored-postgres")
-	if err := images.PostgreSQL.Import(t.Context(), docker.Client, postgres); err != nil {
+	if err := importOnce(images.PostgreSQL, postgres); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(c.Setenv("POSTGRES_IMAGE", postgres))
