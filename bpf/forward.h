@@ -72,6 +72,10 @@ static __always_inline int balance(struct __sk_buff *skb, const struct node_conf
 		return reset(skb, p, ANSWERED_RESET);
 	case REFUSED:
 		return forbid(skb, p, t.refusal);
+	case WAITS:
+		count_waiting(copy.id, p->saddr, p->seq);
+		tc_count(skb, WAITING);
+		return TC_ACT_SHOT;
 	case OUTBOUND:
 		if (!virtual)
 			return PASS;

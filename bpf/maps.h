@@ -130,6 +130,22 @@ struct {
 } restraints SEC(".maps");
 
 struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(max_entries, 4096);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, __u32); /* frontend id */
+	__type(value, struct gap);
+} gaps SEC(".maps");
+
+/* Tells a repeated SYN from a first one, so that a waiting connection is counted once. */
+struct {
+	__uint(type, BPF_MAP_TYPE_LRU_HASH);
+	__uint(max_entries, 2048);
+	__type(key, __u64); /* see count_waiting */
+	__type(value, __u8);
+} waiting SEC(".maps");
+
+struct {
 	__uint(type, BPF_MAP_TYPE_LRU_HASH);
 	__uint(max_entries, 4096);
 	__type(key, struct fragment_key);

@@ -72,6 +72,10 @@
  *   A counts what becomes of connections (outcome.h). If user space finds that a backend does much
  *   worse than the others, it restrains the backend, and new flows take a detour (table.h).
  *
+ * Between two tasks
+ *
+ *   While a service's next task is on its way, A leaves new connections unanswered (wait.h).
+ *
  * Users' rules
  *
  *   The ingress node judges clients (clients.h), and a task's node judges its calls (reach.h).
@@ -131,6 +135,8 @@
  *   tables         array of  frontend id -> Maglev table        by user space
  *   restraints     hash      backend id -> share of its flows   by user space
  *   detours        array of  frontend id -> table for the rest  by user space
+ *   gaps           hash      frontend id -> end of its wait     by user space
+ *   waiting        LRU hash  connections that have waited       at A
  *   rules          trie      lists of ranges and of ports       by user space
  *   blocked        hash      single blocked addresses           by user space
  *   guards         hash      frontend id -> allow and limit     by user space

@@ -181,6 +181,7 @@ const (
 	OrchFrontendFlagsFRONTEND_BLOCKS   OrchFrontendFlags = 8
 	OrchFrontendFlagsFRONTEND_ALLOW    OrchFrontendFlags = 16
 	OrchFrontendFlagsFRONTEND_LIMIT    OrchFrontendFlags = 32
+	OrchFrontendFlagsFRONTEND_WAITS    OrchFrontendFlags = 64
 )
 
 type OrchFrontendKey struct {
@@ -189,6 +190,12 @@ type OrchFrontendKey struct {
 	Port  uint16
 	Proto uint8
 	Pad   uint8
+}
+
+type OrchGap struct {
+	_       structs.HostLayout
+	Until   uint64
+	Clients uint64
 }
 
 type OrchGuard struct {
@@ -471,7 +478,8 @@ const (
 	OrchVerdictDROP_NOT_ALLOWED         OrchVerdict = 39
 	OrchVerdictDROP_OVER_LIMIT          OrchVerdict = 40
 	OrchVerdictDROP_NOT_IN_REACH        OrchVerdict = 41
-	OrchVerdictVERDICTS                 OrchVerdict = 42
+	OrchVerdictWAITING                  OrchVerdict = 42
+	OrchVerdictVERDICTS                 OrchVerdict = 43
 )
 
 // Names of all BPF objects in the ELF.
@@ -501,6 +509,7 @@ const (
 	OrchMapFrontendStats     = "frontend_stats"
 	OrchMapFrontends         = "frontends"
 	OrchMapFrontends6        = "frontends6"
+	OrchMapGaps              = "gaps"
 	OrchMapGuards            = "guards"
 	OrchMapHandovers         = "handovers"
 	OrchMapHandshakeSums     = "handshake_sums"
@@ -536,6 +545,7 @@ const (
 	OrchMapUdpSessions6      = "udp_sessions6"
 	OrchMapUnmarking         = "unmarking"
 	OrchMapVerdicts          = "verdicts"
+	OrchMapWaiting           = "waiting"
 	OrchProgFromMerge        = "from_merge"
 	OrchProgFromNode         = "from_node"
 	OrchProgFromTask         = "from_task"
@@ -629,6 +639,7 @@ type OrchMapSpecs struct {
 	FrontendStats     *ebpf.MapSpec `ebpf:"frontend_stats"`
 	Frontends         *ebpf.MapSpec `ebpf:"frontends"`
 	Frontends6        *ebpf.MapSpec `ebpf:"frontends6"`
+	Gaps              *ebpf.MapSpec `ebpf:"gaps"`
 	Guards            *ebpf.MapSpec `ebpf:"guards"`
 	Handovers         *ebpf.MapSpec `ebpf:"handovers"`
 	HandshakeSums     *ebpf.MapSpec `ebpf:"handshake_sums"`
@@ -664,6 +675,7 @@ type OrchMapSpecs struct {
 	UdpSessions6      *ebpf.MapSpec `ebpf:"udp_sessions6"`
 	Unmarking         *ebpf.MapSpec `ebpf:"unmarking"`
 	Verdicts          *ebpf.MapSpec `ebpf:"verdicts"`
+	Waiting           *ebpf.MapSpec `ebpf:"waiting"`
 }
 
 // OrchVariableSpecs contains global variables before they are loaded into the kernel.
@@ -723,6 +735,7 @@ type OrchMaps struct {
 	FrontendStats     *ebpf.Map `ebpf:"frontend_stats"`
 	Frontends         *ebpf.Map `ebpf:"frontends"`
 	Frontends6        *ebpf.Map `ebpf:"frontends6"`
+	Gaps              *ebpf.Map `ebpf:"gaps"`
 	Guards            *ebpf.Map `ebpf:"guards"`
 	Handovers         *ebpf.Map `ebpf:"handovers"`
 	HandshakeSums     *ebpf.Map `ebpf:"handshake_sums"`
@@ -758,6 +771,7 @@ type OrchMaps struct {
 	UdpSessions6      *ebpf.Map `ebpf:"udp_sessions6"`
 	Unmarking         *ebpf.Map `ebpf:"unmarking"`
 	Verdicts          *ebpf.Map `ebpf:"verdicts"`
+	Waiting           *ebpf.Map `ebpf:"waiting"`
 }
 
 func (m *OrchMaps) Close() error {
@@ -785,6 +799,7 @@ func (m *OrchMaps) Close() error {
 		m.FrontendStats,
 		m.Frontends,
 		m.Frontends6,
+		m.Gaps,
 		m.Guards,
 		m.Handovers,
 		m.HandshakeSums,
@@ -820,6 +835,7 @@ func (m *OrchMaps) Close() error {
 		m.UdpSessions6,
 		m.Unmarking,
 		m.Verdicts,
+		m.Waiting,
 	)
 }
 

@@ -113,6 +113,7 @@ enum frontend_flags {
 	FRONTEND_BLOCKS = 8,   /* a published port, and some addresses are blocked */
 	FRONTEND_ALLOW = 16,   /* its guard has a list of clients */
 	FRONTEND_LIMIT = 32,   /* its guard has a limit */
+	FRONTEND_WAITS = 64,   /* the next backend is on its way: see wait.h */
 };
 
 struct frontend {
@@ -322,6 +323,12 @@ struct restraint {
 };
 
 #define ADMIT_ALL 256
+
+/* A frontend's time without a backend that serves: see wait.h. The key is the frontend's id. */
+struct gap {
+	__u64 until;   /* the end of the wait, in nanoseconds since the boot */
+	__u64 clients; /* connections that have waited */
+};
 
 /* All lists of addresses and ports are in one trie. A list is known by its kind and a digest. */
 enum list_kind {

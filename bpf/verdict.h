@@ -65,6 +65,9 @@ enum verdict {
 	DROP_OVER_LIMIT,   /* the client opens too many connections */
 	DROP_NOT_IN_REACH, /* the task may not call the destination */
 
+	/* Left unanswered. It is no drop for users, because the client repeats it. */
+	WAITING, /* a SYN, while the service's next task is on its way: see wait.h */
+
 	VERDICTS
 };
 

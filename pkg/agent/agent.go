@@ -29,6 +29,8 @@ type Agent struct {
 
 	attached sync.Map // TaskID -> the namespace in which this process has set up the task's interface
 
+	silentMachines cell[map[api.NodeID]bool] // see watchMachines
+
 	halted, runnersEnded cell[bool] // see Halt
 
 	infoChanged signal
@@ -62,7 +64,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	var loops sync.WaitGroup
 	for _, loop := range []func(context.Context){
 		a.followManagers, a.runTasks, a.watchRuntime, a.syncNetwork, a.syncFollower,
-		a.sendReports, a.watchInfo, a.watchEngine, a.watchLease,
+		a.sendReports, a.watchInfo, a.watchEngine, a.watchLease, a.watchMachines,
 	} {
 		loops.Go(func() { loop(ctx) })
 	}

@@ -17,6 +17,8 @@ type startup struct {
 	message string // its text
 	// loopback is since when a task that must be reachable listens only on loopback. It is zero otherwise.
 	loopback time.Time
+	// listening is since when a successor listens on any port. It is zero otherwise.
+	listening time.Time
 }
 
 // sight is the result of one look at a task.

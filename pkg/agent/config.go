@@ -32,6 +32,8 @@ type Config struct {
 
 	// MayBeShared reports whether other machines may see a path of this node.
 	MayBeShared func(ctx context.Context, path string) bool
+	// Probe reports whether another node's kernel answers. If it is nil, no machine counts as silent.
+	Probe func(context.Context, *api.Node) bool
 	// ShutsDown reports whether a node's machine shuts down. If it is nil, no machine does.
 	ShutsDown func(*api.Snapshot, api.NodeID) bool
 }
@@ -71,8 +73,8 @@ type Runtime interface {
 	// RestartTask starts the task's exited container again.
 	RestartTask(ctx context.Context, t *api.Task) error
 	StopTask(ctx context.Context, id api.TaskID, grace time.Duration) error
-	// StopTaskAfter is StopTask, but sends the stop signal as soon as await returns.
-	StopTaskAfter(ctx context.Context, id api.TaskID, grace time.Duration, await func()) error
+	// StopTaskAfter is StopTask, but sends the stop signal as soon as await returns true. After false it does nothing.
+	StopTaskAfter(ctx context.Context, id api.TaskID, grace time.Duration, await func() bool) error
 	// EndPause lets a task continue that a backup has paused.
 	EndPause(id api.TaskID) error
 	// AdoptVolumes keeps an ended task's anonymous volumes for the slot's next task.

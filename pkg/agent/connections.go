@@ -121,6 +121,16 @@ func (w watch) onlyProxied() (found bool) {
 	return found
 }
 
+// hasNewcomers reports whether a connection that has just appeared would delay a stop.
+func (w watch) hasNewcomers() bool {
+	for _, c := range w {
+		if c.use() >= useRecent && c.at.Sub(c.since) < closePatience {
+			return true
+		}
+	}
+	return false
+}
+
 func silence(c api.Connection) time.Duration { return min(c.In.Silent, c.Out.Silent) }
 
 // clientLast reports whether the client has sent the last data. Its first request may be in the tick of the handshake.

@@ -277,8 +277,10 @@ func (m *machine) AdoptVolumes(_ context.Context, t *api.Task) error {
 	return m.adoptErr
 }
 
-func (m *machine) StopTaskAfter(ctx context.Context, id api.TaskID, grace time.Duration, await func()) error {
-	await()
+func (m *machine) StopTaskAfter(ctx context.Context, id api.TaskID, grace time.Duration, await func() bool) error {
+	if !await() {
+		return nil
+	}
 	return m.StopTask(ctx, id, grace)
 }
 

@@ -36,8 +36,11 @@ func (a *Agent) syncNetwork(ctx context.Context) {
 		gossip := a.Gossip.Changed()
 		view, viewChanged := a.view.Get()
 		links, linksChanged := a.links.Get()
+		machines, machinesChanged := a.silentMachines.Get()
 		if view != nil && view.Cluster != nil {
-			now := shown{view.With(withoutDead(view, a.Gossip.Died())), a.Gossip.Suspects()}
+			suspects := a.Gossip.Suspects()
+			ownKnowledge := slices.Concat(withoutDead(view, a.Gossip.Died()), withSilence(view, machines, suspects))
+			now := shown{view.With(ownKnowledge), suspects}
 			err := a.updateNetwork(ctx, now, links)
 			var silent []netip.Addr
 			silent, nextSilent = suspected.update(now, a.Node, time.Now())
@@ -59,6 +62,7 @@ func (a *Agent) syncNetwork(ctx context.Context) {
 		case <-nextSilent:
 		case <-viewChanged:
 		case <-linksChanged:
+		case <-machinesChanged:
 		case <-again.C:
 			a.reserved, a.isApplied = nil, false
 		}
@@ -79,7 +83,7 @@ func (a *Agent) updateNetwork(ctx context.Context, now shown, links map[api.Task
 
 // shown is the view that the data plane has.
 type shown struct {
-	view     *api.Snapshot // without the endpoints that are dead according to gossip
+	view     *api.Snapshot // with what gossip and the node's own probes say
 	suspects map[api.NodeID]bool
 }
 

@@ -1,8 +1,10 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,6 +25,8 @@ const (
 	// diagnoseAfter is the age at which a task that does not listen gets one healthcheck, to find a missing program.
 	// An earlier check could disturb the start: that of RabbitMQ creates the server's cookie, with the wrong owner.
 	diagnoseAfter = 10 * time.Second
+	// peersAfter is how long a successor may listen without being ready, before its virtual IP lets other tasks through.
+	peersAfter = 3 * time.Second
 )
 
 // observe reports the health of a running task, and stops a task that is of no use. It also
@@ -92,10 +96,33 @@ func (r *taskRunner) observeStart(ctx context.Context, t *api.Task, state api.Co
 		status.Listens = r.followListeners(t, state)
 	} else {
 		status.Message = r.announce(r.trouble(state, seen))
+		status.AwaitsPeers = r.awaitsPeers(t, state)
 	}
 	r.unproven = !ready && state.Health != api.HealthNone
 	r.report(status)
 	return nil
+}
+
+// awaitsPeers returns api.TaskStatus.AwaitsPeers for a task that is not ready.
+func (r *taskRunner) awaitsPeers(t *api.Task, state api.ContainerState) bool {
+	if !t.Successor || r.status.AwaitsPeers || t.Spec.NetworkMode != "" {
+		return false
+	}
+	if r.startup.listening.IsZero() && r.listensOnAnyPort(state) {
+		r.startup.listening = r.agent.Now()
+	}
+	if r.age() < api.MaxClientWait { // later no client waits any more
+		r.again = min(cmp.Or(r.again, maxListen), maxListen)
+	}
+	return !r.startup.listening.IsZero() && r.agent.Now().Sub(r.startup.listening) >= peersAfter
+}
+
+// listensOnAnyPort reports whether other tasks could connect to the task. It returns true if that is unknown.
+func (r *taskRunner) listensOnAnyPort(state api.ContainerState) bool {
+	listeners, err := r.agent.Links.Listening(state.NetNS)
+	return err != nil || slices.ContainsFunc(listeners, func(l api.Listener) bool {
+		return l.Protocol == api.TCP && !l.Addr.Addr().IsLoopback()
+	})
 }
 
 // ran returns api.TaskStatus.Ran for a container that has exited with code 0.

@@ -34,8 +34,9 @@ const (
 	killed = 128 + int(syscall.SIGKILL)
 )
 
-// stop ends a task on request. No node sends it new connections any more. Its open requests, and its WebSockets
-// through front doors, may go on for the grace period. A task with lasting connections is stopped between two requests.
+// stop ends a task on request. No node sends it new connections any more, unless it is its service's last. Its open
+// requests, and its WebSockets through front doors, may go on for the grace period. A task with lasting connections is
+// stopped between two requests.
 func (r *taskRunner) stop(ctx context.Context, t *api.Task, state api.ContainerState) error {
 	var message string
 	if state.Phase == api.ContainerRunning {
@@ -46,28 +47,12 @@ func (r *taskRunner) stop(ctx context.Context, t *api.Task, state api.ContainerS
 		}
 		r.agent.settle(ctx)
 		t = withLongerGrace(t, r.agent.View().Services[t.ServiceID])
-		if r.stopping.IsZero() {
-			r.stopping, r.told = r.agent.Now(), r.agent.Now()
-		}
-		left := t.Spec.StopGrace - cmp.Or(r.stopped.began, r.agent.Now()).Sub(r.stopping) // pre_stop has its own time
-		r.watchClients(t, state)
-		inUse := len(r.clients.with(useKept, useRequest)) > 0
-		if awaited := r.clients.awaited(); inUse && awaited != "" && r.stopped.began.IsZero() && left > r.pauseTime(t) {
-			r.tell(t, state, awaited)
-			r.again = r.nextLook(left)
-			return nil
-		}
-		ended, err := r.preStop(ctx, t)
-		if !ended {
+		if due, err := r.prepareSignal(ctx, t, state); !due {
 			return err
 		}
 		began := r.agent.Now()
-		if inUse {
-			err = r.stopInUse(ctx, t, state, left)
-		} else {
-			err = r.agent.Runtime.StopTask(ctx, r.id, t.Spec.StopGrace)
-		}
-		if err != nil {
+		sent, err := r.sendSignal(ctx, t, state)
+		if err != nil || !sent {
 			return err
 		}
 		if state, err = r.inspect(ctx, t); err != nil {
@@ -83,6 +68,64 @@ func (r *taskRunner) stop(ctx context.Context, t *api.Task, state api.ContainerS
 	}
 	r.report(api.TaskStatus{State: api.TaskShutdown, Message: cmp.Or(r.stopped.failure, message), ExitCode: state.ExitCode, ContainerID: state.ContainerID})
 	return nil
+}
+
+// prepareSignal takes the next step before the stop signal, and reports whether there is no further one.
+func (r *taskRunner) prepareSignal(ctx context.Context, t *api.Task, state api.ContainerState) (due bool, err error) {
+	if r.stopping.IsZero() {
+		r.stopping, r.told = r.agent.Now(), r.agent.Now()
+	}
+	r.watchClients(t, state)
+	if r.stopped.began.IsZero() {
+		if r.awaitClients(t, state) {
+			return false, nil
+		}
+		if !r.closeEndpoint(t) { // before pre_stop, which may end the server
+			return false, nil
+		}
+	}
+	if ended, err := r.preStop(ctx, t); !ended {
+		if r.isClosedInVain(t) && r.listensOnAnyPort(state) {
+			r.openEndpoint()
+		}
+		return false, err
+	}
+	return r.closeEndpoint(t), nil
+}
+
+// graceLeft returns how long connections may still delay the stop signal. pre_stop has its own time.
+func (r *taskRunner) graceLeft(t *api.Task) time.Duration {
+	return t.Spec.StopGrace - cmp.Or(r.stopped.began, r.agent.Now()).Sub(r.stopping)
+}
+
+// awaitClients reports whether open connections delay the stop signal. It then arranges for another step.
+func (r *taskRunner) awaitClients(t *api.Task, state api.ContainerState) bool {
+	awaited, left := r.clients.awaited(), r.graceLeft(t)
+	if awaited == "" || left <= r.pauseTime(t) {
+		return false
+	}
+	if r.isClosedInVain(t) {
+		r.openEndpoint()
+	}
+	r.tell(t, state, awaited)
+	r.again = r.nextLook(left)
+	return true
+}
+
+// sendSignal stops the task's program. If it does not, it arranges for another step.
+func (r *taskRunner) sendSignal(ctx context.Context, t *api.Task, state api.ContainerState) (sent bool, err error) {
+	if inUse := len(r.clients.with(useKept, useRequest)) > 0; !inUse {
+		return true, r.agent.Runtime.StopTask(ctx, r.id, t.Spec.StopGrace)
+	}
+	left := r.graceLeft(t)
+	err = r.agent.Runtime.StopTaskAfter(ctx, r.id, t.Spec.StopGrace, func() bool {
+		sent = r.awaitPause(ctx, t, state, left)
+		return sent
+	})
+	if !sent {
+		r.again = pollInterval
+	}
+	return sent, err
 }
 
 // pauseTime returns the end of the grace period in which the stop looks for a pause between two requests. The
@@ -167,28 +210,27 @@ func (r *taskRunner) besideServing(t *api.Task) bool {
 	return owner == nil || owner.Endpoint.State != api.EndpointDraining
 }
 
-// stopInUse stops a task between two requests, or when its grace period is over.
-func (r *taskRunner) stopInUse(ctx context.Context, t *api.Task, state api.ContainerState, left time.Duration) error {
-	var paused bool
-	var pauseErr error
-	err := r.agent.Runtime.StopTaskAfter(ctx, r.id, t.Spec.StopGrace, func() {
-		ctx, cancel := context.WithTimeout(ctx, left)
-		defer cancel()
-		for {
-			attempt, cancel := context.WithTimeout(ctx, pauseAttempt)
-			paused, pauseErr = r.agent.Links.AwaitPause(attempt, state.NetNS, r.clients.with(useHeartbeat, useHeartbeat))
-			cancel()
-			if paused || pauseErr != nil || ctx.Err() != nil {
-				return
-			}
-			r.watchClients(t, state)
-			r.tell(t, state, cmp.Or(r.clients.awaited(), "a moment in which no client waits for a response"))
+// awaitPause returns true between two requests, or after the time left. It returns false if new clients would wait all
+// the while: the stop then begins again with awaitClients.
+func (r *taskRunner) awaitPause(ctx context.Context, t *api.Task, state api.ContainerState, left time.Duration) (due bool) {
+	ctx, cancel := context.WithTimeout(ctx, left)
+	defer cancel()
+	for {
+		attempt, cancel := context.WithTimeout(ctx, pauseAttempt)
+		paused, err := r.agent.Links.AwaitPause(attempt, state.NetNS, r.clients.with(useHeartbeat, useHeartbeat))
+		cancel()
+		switch {
+		case paused:
+			return true
+		case err != nil || ctx.Err() != nil:
+			r.agent.Log.Info("the grace period ended: stopping a task while clients wait for responses", "task", r.id, "err", err)
+			return true
+		case r.stopped.began.IsZero() && r.isClosedInVain(t):
+			return false
 		}
-	})
-	if !paused {
-		r.agent.Log.Info("the grace period ended: stopped a task while clients waited for responses", "task", r.id, "err", pauseErr)
+		r.watchClients(t, state)
+		r.tell(t, state, cmp.Or(r.clients.awaited(), "a moment in which no client waits for a response"))
 	}
-	return err
 }
 
 // remove deletes everything that the node has of the task.

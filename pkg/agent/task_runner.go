@@ -37,9 +37,10 @@ type taskRunner struct {
 	retried  bool          // the start was repeated, see lostGround
 	stopping time.Time     // first attempt to stop the task
 	clients  watch         // its connections while it stops
-	told     time.Time     // last report of what the stop waits for
-	volumes  *string       // the container's anonymous volumes; nil while unknown
-	exposed  uint16        // the container's ExposedPort; 0 while unknown
+	closing  closing
+	told     time.Time // last report of what the stop waits for
+	volumes  *string   // the container's anonymous volumes; nil while unknown
+	exposed  uint16    // the container's ExposedPort; 0 while unknown
 	prefetch cell[prefetched]
 	unproven bool // its healthcheck, perhaps the image's, has not passed yet
 	startup  startup
@@ -264,7 +265,8 @@ func (r *taskRunner) report(s api.TaskStatus) {
 	if r.volumes != nil {
 		s.AnonymousVolumes = *r.volumes
 	}
-	s.ExposedPort, s.Restarts = r.exposed, r.status.Restarts
+	s.ExposedPort, s.Restarts, s.Closing = r.exposed, r.status.Restarts, r.status.Closing
+	s.AwaitsPeers = s.AwaitsPeers || r.status.AwaitsPeers
 	s.OutOfMemory = s.OutOfMemory || r.status.OutOfMemory
 	s.Listens = cmp.Or(s.Listens, r.status.Listens)
 	next := r.status.Advance(s)
@@ -273,6 +275,7 @@ func (r *taskRunner) report(s api.TaskStatus) {
 		return
 	}
 	sameNews := next.Message == r.status.Message && next.OutOfMemory == r.status.OutOfMemory && next.Listens == r.status.Listens
+	sameNews = sameNews && next.AwaitsPeers == r.status.AwaitsPeers
 	if next.Fetched == r.status.Fetched && (sameNews || next.State != r.status.State) {
 		next.At = r.agent.Now().UTC().Round(0)
 	}

@@ -15,7 +15,31 @@ type Balance struct {
 	KeepOutliers bool `json:"keepOutliers,omitempty"`
 	// SlowStart is the time in which a new task's share grows to the full one. It applies to routes too.
 	SlowStart time.Duration `json:"slowStart,omitempty"`
+	// ClientWait applies to routes too.
+	ClientWait ClientWait `json:"clientWait,omitempty"`
 }
+
+// ClientWait is how long new clients wait for a service's next task. Zero stands for DefaultClientWait.
+type ClientWait time.Duration
+
+const (
+	// NoClientWait has clients refused at once.
+	NoClientWait ClientWait = -1
+
+	DefaultClientWait = 30 * time.Second
+	// MaxClientWait is about the time after which a Linux client gives up its connection.
+	MaxClientWait = 2 * time.Minute
+)
+
+// Limit returns the longest wait, 0 for none.
+func (w ClientWait) Limit() time.Duration {
+	if w == 0 {
+		return DefaultClientWait
+	}
+	return max(time.Duration(w), 0)
+}
+
+func (w ClientWait) String() string { return w.Limit().String() }
 
 // MaxSlowStart is the longest Balance.SlowStart.
 const MaxSlowStart = time.Hour

@@ -89,12 +89,13 @@ type DoorRoute struct {
 // DoorService has the tasks of a service that has routes.
 type DoorService struct {
 	Name string `json:"name"`
-	// Updating: requests wait some seconds for a task if there is none.
+	// Updating: a request that no task accepts waits for the next task, for ClientWait.
 	Updating bool          `json:"updating,omitempty"`
 	Backends []DoorBackend `json:"backends,omitempty"` // sorted by address
-	// KeepOutliers and SlowStart are those of the service's Balance.
+	// These fields are those of the service's Balance.
 	KeepOutliers bool          `json:"keepOutliers,omitempty"`
 	SlowStart    time.Duration `json:"slowStart,omitempty"`
+	ClientWait   ClientWait    `json:"clientWait,omitempty"`
 }
 
 // DoorBackend is a task that serves requests.
@@ -213,6 +214,7 @@ type DoorServiceUse struct {
 	// Buckets counts the requests by duration: up to each of DoorBuckets, and the longer ones last.
 	Buckets []uint64      `json:"buckets"`
 	Total   time.Duration `json:"total"`
+	Waits   uint64        `json:"waits,omitempty"` // requests that had to wait for a task
 }
 
 // DoorBuckets are the upper bounds of the durations in DoorServiceUse.

@@ -3,6 +3,7 @@ package api
 import (
 	"net/netip"
 	"slices"
+	"time"
 )
 
 // NetworkPlan is the desired state of a node's data plane, always as a whole. Applying a plan twice
@@ -97,6 +98,9 @@ type Frontend struct {
 	OwnLimit bool    // Limit is from Port.Limit
 	Exempt   Sources // from Limit; the same for all limited ports of a service
 	Backends []Backend
+	// Wait is how long new TCP connections get no answer, because the service's next task is on its way. The time begins
+	// with the first such plan since a backend took new flows. Afterwards, and with 0, Backends decide.
+	Wait time.Duration
 }
 
 // Backend is an endpoint that serves a frontend.

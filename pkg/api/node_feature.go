@@ -48,6 +48,8 @@ const (
 	FeatureLists NodeFeature = "lists"
 	// FeatureNoDeps is Service.NoDeps, and that field of the requests.
 	FeatureNoDeps NodeFeature = "no-deps"
+	// FeatureClientWait is Balance.ClientWait, and the wait of new clients for a Successor.
+	FeatureClientWait NodeFeature = "client-wait"
 )
 
 // featureNames has the features of this version, with their names in messages.
@@ -77,6 +79,7 @@ var featureNames = map[NodeFeature]string{
 	FeatureReboots:       "handovers for reboots",
 	FeatureLists:         "named lists of addresses",
 	FeatureNoDeps:        "changes that pass dependencies",
+	FeatureClientWait:    "clients that wait for the next task",
 }
 
 // WithFeatures returns the info with the features of this version. It also sets the fields that

@@ -69,6 +69,13 @@ type Task struct {
 	// Moving is why the task is to be replaced, normally by one on another node; empty if it is not.
 	Moving string `json:"moving,omitempty"`
 
+	// Successor is set if new clients may wait for this task: its slot has served before, and is in no crash loop.
+	// Followed is set if the task was told to end, and its slot gets another. Older leaders set neither.
+	Successor bool `json:"successor,omitempty"`
+	Followed  bool `json:"followed,omitempty"`
+	// ClosedRound repeats Status.Closing once every live node has the closed endpoint in its kernel.
+	ClosedRound int `json:"closedRound,omitempty"`
+
 	// Session is the latest access by `orch exec` and its like; nil: none.
 	Session *Session `json:"session,omitempty"`
 
@@ -128,6 +135,18 @@ func (id TaskID) Hostname() string { return string(id[:min(len(id), 12)]) }
 func (t *Task) MayRun() bool {
 	unsure := t.Status.State == TaskOrphaned || t.Status.State == TaskRejected && !t.Status.NoImage
 	return !t.Status.State.Terminal() || unsure && !t.Status.Removed
+}
+
+// EndpointOwner returns the task at whose endpoint clients reach this one: itself, or the owner of a sidecar.
+func (t *Task) EndpointOwner() TaskID { return cmp.Or(t.NetworkOf, t.ID) }
+
+// IsRefused reports whether a task is pending, because it has found no node or no address.
+func (t *Task) IsRefused() bool {
+	if t.Status.State != TaskPending {
+		return false
+	}
+	code := ReasonOf(t.Reason)
+	return code == ReasonNoNode || code == ReasonNoAddress
 }
 
 // AwaitsRemoval reports whether a node that responds may still have an ended task's container. Until the node has
@@ -246,6 +265,12 @@ type TaskStatus struct {
 	OutOfMemory bool `json:"outOfMemory,omitempty"`
 	// Listens says where the task has listened while it was ready. Older nodes and leaders leave it empty.
 	Listens ListenScope `json:"listens,omitempty"`
+	// AwaitsPeers is set for a Successor that has listened for some seconds without becoming ready. It may need other
+	// tasks to call it. Older nodes and leaders never set it.
+	AwaitsPeers bool `json:"awaitsPeers,omitempty"`
+	// Closing asks the leader to close the task's endpoint, because the stop signal is due. It counts these requests,
+	// and 0 withdraws one. Older nodes and leaders leave it 0.
+	Closing int `json:"closing,omitempty"`
 }
 
 // ListenScope says whether clients can reach a task on the ports of its service's ports, routes or expose.
@@ -297,4 +322,7 @@ type Endpoint struct {
 	// Since is the index at which State was set, by the store. A node that has acknowledged this
 	// index has the state in its kernel.
 	Since Index `json:"since,omitempty"`
+	// Closed is set for a draining endpoint whose task is about to get its stop signal, or has got it. New clients then
+	// wait for the successor. An open one gets them while its service has no ready task.
+	Closed bool `json:"closed,omitempty"`
 }

@@ -160,6 +160,8 @@ func (s *ServiceSpec) problem(networks map[string]bool) string {
 		return fmt.Sprintf("unknown affinity %q: use client", s.Balance.Affinity)
 	case s.Balance.SlowStart < 0 || s.Balance.SlowStart > MaxSlowStart:
 		return fmt.Sprintf("a slow start of %v: give at most %v", s.Balance.SlowStart, MaxSlowStart)
+	case s.Balance.ClientWait < NoClientWait || s.Balance.ClientWait.Limit() > MaxClientWait:
+		return fmt.Sprintf("the time for which clients wait must be from 0 to %v", MaxClientWait)
 	case !s.Return.Valid():
 		return fmt.Sprintf("unknown return path %q: use tunnel or dsr", s.Return)
 	}

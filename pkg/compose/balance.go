@@ -2,6 +2,7 @@ package compose
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 )
@@ -30,5 +31,21 @@ func (c *converter) balance(at string, given map[string]any) (balance api.Balanc
 			c.failAt(at, fmt.Sprintf("%v is too long for a slow start", value), "give at most 1h")
 		}
 	}
+	if value, ok := given["client_wait"]; ok {
+		balance.ClientWait = c.clientWait(at+".client_wait", value)
+	}
 	return balance
+}
+
+func (c *converter) clientWait(at string, value any) api.ClientWait {
+	d, err := time.ParseDuration(fmt.Sprint(value))
+	switch {
+	case err != nil || d < 0:
+		c.failAt(at, fmt.Sprintf("%v is not a duration", value), "write for example 10s, or 0 to refuse clients at once")
+	case d > api.MaxClientWait:
+		c.failAt(at, fmt.Sprintf("%v is longer than clients try to connect", value), "give at most 2m")
+	case d == 0:
+		return api.NoClientWait
+	}
+	return api.ClientWait(d)
 }

@@ -19,7 +19,15 @@ func TestLoadBalance(t *testing.T) {
 	if got, err = load(t, nil, "services: {web: {image: i, x-orch: {return: dsr}}}"); err != nil || got.Services[0].Return != api.ReturnDSR {
 		t.Errorf("%+v, %v, want return dsr", got, err)
 	}
+	for text, want := range map[string]time.Duration{"0": 0, "0s": 0, `"0"`: 0, "5s": 5 * time.Second, "2m": 2 * time.Minute} {
+		if got, err = load(t, nil, "services: {web: {image: i, x-orch: {client_wait: "+text+"}}}"); err != nil || got.Services[0].Balance.ClientWait.Limit() != want {
+			t.Errorf("client_wait %s: %+v, %v", text, got, err)
+		}
+	}
 	for file, want := range map[string]string{
+		"services: {web: {image: i, x-orch: {client_wait: 10}}}":  "write for example 10s",
+		"services: {web: {image: i, x-orch: {client_wait: -1s}}}": "or 0 to refuse",
+		"services: {web: {image: i, x-orch: {client_wait: 5m}}}":  "give at most 2m",
 		"services: {web: {image: i, x-orch: {affinity: cookie}}}": "use client",
 		"services: {web: {image: i, x-orch: {prefer: remote}}}":   "use local",
 		"services: {web: {image: i, x-orch: {slow_start: 2h}}}":   "give at most 1h",

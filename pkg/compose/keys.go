@@ -204,6 +204,7 @@ var serviceRules = []rule{
 	{"services.*.x-orch.prefer", honoured, ""},
 	{"services.*.x-orch.eject", honoured, ""},
 	{"services.*.x-orch.slow_start", honoured, ""},
+	{"services.*.x-orch.client_wait", honoured, ""},
 	{"services.*.x-orch.return", honoured, ""},
 	{"services.*.x-orch.docker_socket", honoured, ""},
 	{"x-orch.docker_socket", honoured, ""},

@@ -21,6 +21,9 @@ func (d *Dataplane) Apply(ctx context.Context, plan api.NetworkPlan) error {
 	if err := d.apply(ctx, plan); err != nil {
 		return fmt.Errorf("apply the network plan: %w", err)
 	}
+	if err := d.writeGaps(plan.Frontends); err != nil {
+		return fmt.Errorf("let clients wait: %w", err)
+	}
 	if err := d.writeRestraints(); err != nil {
 		return fmt.Errorf("fit the restraints to the network plan: %w", err)
 	}
@@ -157,6 +160,7 @@ func (d *Dataplane) remove(have, want *state) error {
 		return err
 	}
 	for _, id := range tables {
+		delete(d.gaps.waited, id)
 		if err := clearStats[bpf.OrchStats](d.maps, "frontend_stats", id); err != nil {
 			return err
 		}

@@ -64,7 +64,7 @@ func sameEndpoint(a, b api.PlanEndpoint) bool {
 
 func sameButBackends(a, b api.Frontend) bool {
 	sameIdentity := a.FrontendKey == b.FrontendKey && a.Service == b.Service
-	sameDelivery := a.Host == b.Host && a.Affinity == b.Affinity && a.DSR == b.DSR
+	sameDelivery := a.Host == b.Host && a.Affinity == b.Affinity && a.DSR == b.DSR && a.Wait == b.Wait
 	sameClients := a.Allow == b.Allow && slices.Equal(a.Networks, b.Networks)
 	sameLimits := a.Limit == b.Limit && a.OwnLimit == b.OwnLimit && a.Exempt == b.Exempt
 	return sameIdentity && sameDelivery && sameClients && sameLimits

@@ -132,6 +132,7 @@ type Dataplane struct {
 	plan       *api.NetworkPlan   // the plan of have, also if a device could not be attached
 	outcomes   []bpf.OrchOutcomes // at the last TakeEvidence, by backend id
 	restraints restraints
+	gaps       gaps
 	censuses   map[string]census // by the name of the map
 }
 

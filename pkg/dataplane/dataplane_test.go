@@ -157,6 +157,8 @@ func TestDataplane(t *testing.T) {
 				{"evidence", testEvidence},
 				{"restraints", testRestraints},
 				{"repeated SYN", testRepeatedSYN},
+				{"clients wait", testClientsWait},
+				{"a wait ends", testWaitEnds},
 				{"replies", testReplies},
 				{"dsr: replies", withDSR(testReplies)},
 				{"open and reset", testOpenAndReset},

@@ -38,6 +38,7 @@ type FrontendStats struct {
 	Service string
 	Counter
 	Flows      uint64 // new flows
+	Waits      uint64 // new connections that had to wait for the next backend, since this daemon began
 	Handshakes Handshakes
 }
 
@@ -83,6 +84,10 @@ type ReplyStats struct {
 // Stats reads all counters. The lists are sorted. It has only drops, verdicts and tables
 // while the frontends' services are unknown.
 func (d *Dataplane) Stats() (Stats, error) {
+	waited, err := d.waitedClients()
+	if err != nil {
+		return Stats{}, err
+	}
 	return inspect(d, func(v *view) (Stats, error) {
 		s := Stats{Drops: make(map[string]Counter), Verdicts: make(map[string]Counter)}
 		s.Tables, s.Uncounted = d.fill(v.state)
@@ -100,7 +105,7 @@ func (d *Dataplane) Stats() (Stats, error) {
 		if v.services == nil {
 			return s, nil
 		}
-		if err := v.addFrontendStats(&s); err != nil {
+		if err := v.addFrontendStats(&s, waited); err != nil {
 			return s, err
 		}
 		if err := v.addBackendStats(&s, d.openFlows()); err != nil {
@@ -111,7 +116,7 @@ func (d *Dataplane) Stats() (Stats, error) {
 	})
 }
 
-func (v *view) addFrontendStats(s *Stats) error {
+func (v *view) addFrontendStats(s *Stats, waited map[uint32]uint64) error {
 	for key, f := range v.frontends {
 		sum, err := sumStats(v.maps, "frontend_stats", f.Id)
 		if err != nil {
@@ -121,7 +126,7 @@ func (v *view) addFrontendStats(s *Stats) error {
 		if err != nil {
 			return err
 		}
-		stats := FrontendStats{FrontendKey: apiKey(key), Service: v.services[key], Counter: Counter{sum.Packets, sum.Bytes}, Flows: sum.Flows}
+		stats := FrontendStats{FrontendKey: apiKey(key), Service: v.services[key], Counter: Counter{sum.Packets, sum.Bytes}, Flows: sum.Flows, Waits: waited[f.Id]}
 		for _, h := range handshakes {
 			stats.Handshakes.Total += time.Duration(h.Micros) * time.Microsecond
 			for i, n := range h.Count {

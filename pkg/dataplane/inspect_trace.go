@@ -5,6 +5,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -315,6 +316,14 @@ func (t *tracer) balance(key bpf.OrchFrontend6Key, fe bpf.OrchFrontend, none, no
 		}
 	}
 	if !ok {
+		left, err := t.waitLeft(fe)
+		if err != nil {
+			return err
+		}
+		if left > 0 && t.req.Protocol == api.TCP {
+			t.out.Candidates = nil
+			return t.end("waiting", "the service's next task is on its way: the client gets no answer and tries again, for at most %v more", left.Round(time.Second))
+		}
 		table, err := t.table(fe.Id)
 		if err != nil {
 			return err

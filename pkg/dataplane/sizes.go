@@ -62,7 +62,7 @@ func setSizes(spec *ebpf.CollectionSpec, cfg Config, cpus cpus) {
 		"outcomes": cfg.MaxBackends, "restraints": cfg.MaxBackends, "detours": cfg.MaxFrontends, "served_ports": cfg.MaxFrontends,
 		"more_frontend_stats": cfg.MaxFrontends, "more_handshakes": cfg.MaxFrontends, "more_backend_stats": cfg.MaxBackends,
 		"guards": cfg.MaxFrontends, "callers": api.MaxCallers, "net_pairs": api.MaxNetworkPairs, "rules": api.MaxRuleEntries,
-		"blocked": mostSingleBlocks,
+		"blocked": mostSingleBlocks, "gaps": cfg.MaxFrontends,
 	}
 	for kind, size := range map[string]uint32{
 		"flows": cfg.MaxFlows, "flows6": cfg.MaxFlows / ipv6Share, "sessions": cfg.MaxSessions, "sessions6": cfg.MaxSessions / ipv6Share,

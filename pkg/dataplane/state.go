@@ -200,7 +200,8 @@ func (s *state) addFrontends(plan api.NetworkPlan, have *state) {
 		s.frontends[frontendKey(f.FrontendKey)] = bpf.OrchFrontend{
 			Id: fe.Id, Netset: s.sets.add(f.Networks),
 			Flags: flag(f.Host, bpf.OrchFrontendFlagsFRONTEND_HOST) | flag(f.Affinity, bpf.OrchFrontendFlagsFRONTEND_AFFINITY) |
-				flag(f.DSR, bpf.OrchFrontendFlagsFRONTEND_DSR) | s.rules.addGuard(f, fe.Id),
+				flag(f.DSR, bpf.OrchFrontendFlagsFRONTEND_DSR) | flag(f.Wait > 0, bpf.OrchFrontendFlagsFRONTEND_WAITS) |
+				s.rules.addGuard(f, fe.Id),
 		}
 		s.addBackends(f, fe.Id, have)
 	}

@@ -185,7 +185,7 @@ func TestPausedTaskEnds(t *testing.T) {
 	stopped, signalled, killed, removed := v.addWriter(nil), v.addWriter(nil), v.addWriter(nil), v.addWriter(nil)
 	resume := v.pause(time.Hour)
 	before := v.written(killed) + v.written(removed)
-	v.must(errors.Join(v.StopTask(ctx, stopped.ID, patience), v.StopTaskAfter(ctx, signalled.ID, patience, func() {}),
+	v.must(errors.Join(v.StopTask(ctx, stopped.ID, patience), v.StopTaskAfter(ctx, signalled.ID, patience, func() bool { return true }),
 		v.EndTask(ctx, killed.ID), v.RemoveTask(ctx, removed.ID)))
 	for task, code := range map[*api.Task]int{stopped: 0, signalled: 0, killed: 137} {
 		if s := waitState(t, v.Engine, task.ID, "exited", exited); s.ExitCode != code {

@@ -18,9 +18,9 @@ import (
 )
 
 // StopTaskAfter stops a task like StopTask, but sends the stop signal as soon as await
-// returns. The engine takes tens of milliseconds to send a signal, so the daemon sends it
-// itself if it can.
-func (e *Engine) StopTaskAfter(ctx context.Context, id api.TaskID, grace time.Duration, await func()) error {
+// returns true. After false it does nothing. The engine takes tens of milliseconds to send a
+// signal, so the daemon sends it itself if it can.
+func (e *Engine) StopTaskAfter(ctx context.Context, id api.TaskID, grace time.Duration, await func() bool) error {
 	op := "stop task " + string(id)
 	found, err := e.list(ctx, taskLabel(id), LabelRole+"="+RoleTask)
 	if err != nil {
@@ -34,10 +34,14 @@ func (e *Engine) StopTaskAfter(ctx context.Context, id api.TaskID, grace time.Du
 		}
 		app = findApplication(&res.Container)
 	}
-	defer e.beginStop(id)()
-	await()
 	if app != nil {
 		defer func() { _ = app.Release() }()
+	}
+	defer e.beginStop(id)()
+	if !await() {
+		return nil
+	}
+	if app != nil {
 		if sent := time.Now(); app.Signal(app.stop) == nil {
 			e.awaitEnd(ctx, found[0].ID, grace)
 			grace = max(0, grace-time.Since(sent))

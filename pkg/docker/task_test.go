@@ -209,7 +209,10 @@ func TestStop(t *testing.T) {
 			start, awaited := time.Now(), false
 			var err error
 			if tc.after {
-				err = e.StopTaskAfter(t.Context(), task.ID, tc.grace, func() { awaited = true })
+				err = e.StopTaskAfter(t.Context(), task.ID, tc.grace, func() bool {
+					awaited = true
+					return true
+				})
 			} else {
 				err = e.StopTask(t.Context(), task.ID, tc.grace)
 			}

@@ -103,14 +103,18 @@ func (f *forwarder) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	var refusal error // the last one
 	for failures := 0; ; {
-		if err := f.pool.acquire(ctx, c, f.door.limits.hold); err != nil {
+		err := f.pool.acquire(ctx, c, f.door.limits.hold)
+		if !c.waits.IsZero() {
+			e.held = time.Since(c.waits)
+		}
+		if err != nil {
 			if refusal != nil {
 				err = fmt.Errorf("%w: %w", err, refusal)
 			}
 			return nil, err
 		}
 		e.tried = c.target.task
-		response, sent, err := c.attempt(r, e.start)
+		response, sent, err := c.attempt(r, e.start.Add(e.held))
 		if err == nil {
 			f.answered(e, c, response)
 			return response, nil

@@ -25,6 +25,7 @@ type exchange struct {
 	route   *api.DoorRoute
 	task    api.TaskID    // has answered
 	tried   api.TaskID    // got the last attempt
+	held    time.Duration // how long the request has waited for a task. That is no task's fault
 	waited  time.Duration // until the task's response began; 0: there was none
 	failure error         // why the service gave no answer, or no complete one
 	// set has headers for the answer. They replace the task's.
@@ -64,9 +65,9 @@ func (d *Door) finish(e *exchange, r *http.Request) {
 	if e.status == 0 {
 		e.status = http.StatusOK // as the server answers for a handler that wrote nothing
 	}
-	d.stats.count(e.service, e.status, took)
+	d.stats.count(e.service, e.status, took, e.held > 0)
 	if e.service != "" {
-		d.responses.count(api.Responder{Service: e.service, Task: e.tried}, e.status, cmp.Or(e.waited, took))
+		d.responses.count(api.Responder{Service: e.service, Task: e.tried}, e.status, cmp.Or(e.waited, took)-e.held)
 	}
 	if e.failure != nil {
 		d.failures.add(d.cfg.Log, e, r)

@@ -40,6 +40,7 @@ type members struct {
 	canary   *target // one of ready, and the last; nil: none
 	percent  int     // of the requests, for the canary
 	updating bool
+	patience time.Duration // of requests while updating; 0: the front door's own
 	uneven   atomic.Bool   // their shares differ
 	replaced chan struct{} // closed when other members are in force
 }
@@ -54,6 +55,9 @@ func newPool(key poolKey) *pool {
 // targets never come back: a task that is ready again is a new target.
 func (p *pool) update(service api.DoorService) (left []*target) {
 	old, next := p.members.Load(), &members{updating: service.Updating, replaced: make(chan struct{})}
+	if service.ClientWait != 0 {
+		next.patience = service.ClientWait.Limit()
+	}
 	for _, b := range service.Backends {
 		if b.Draining {
 			continue
@@ -108,13 +112,13 @@ const (
 	// retryRefused is the delay before a waiting request retries a task that refused a connection. A
 	// task without a health check may count as ready before it listens.
 	retryRefused = 250 * time.Millisecond
-	// gap is how long requests wait for a task of a service that is not being updated. Between two changes of
+	// gap is how long requests wait for a task of a service that expects none. Between two changes of
 	// the state, the next task may not count as ready yet.
 	gap = time.Second
 )
 
 // acquire gives a call a target, and waits if no task is available. All attempts of a call together
-// wait at most limit during an update of the service, and otherwise at most gap.
+// wait at most gap, unless another task is on its way. Then they wait for the service's own time, or else for limit.
 func (p *pool) acquire(ctx context.Context, c *call, limit time.Duration) error {
 	for {
 		m := p.members.Load()
@@ -128,7 +132,7 @@ func (p *pool) acquire(ctx context.Context, c *call, limit time.Duration) error 
 		if c.waits.IsZero() {
 			c.waits = time.Now()
 		}
-		most := limit
+		most := cmp.Or(m.patience, limit)
 		if !m.updating {
 			most = min(limit, gap)
 		}

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -145,6 +146,45 @@ func TestHold(t *testing.T) {
 	f.apply(updating())
 	if status, _ := get(t, f.client(), "https://example.com/"); status != 503 {
 		t.Errorf("after the limit: %d", status)
+	}
+}
+
+func TestClientWaitOfAService(t *testing.T) {
+	for wait, want := range map[api.ClientWait]time.Duration{0: 30 * time.Second, api.ClientWait(time.Minute): time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			p, began := newPool(poolKey{}), time.Now()
+			p.update(api.DoorService{Updating: true, ClientWait: wait})
+			if err := p.acquire(t.Context(), new(call), defaultLimits.hold); !errors.Is(err, errNoTask) || time.Since(began) != want {
+				t.Errorf("%v after %v, want a refusal after %v", err, time.Since(began), want)
+			}
+		})
+	}
+}
+
+// The time for which a request has waited is not part of its task's response time.
+func TestWaitIsNoEvidence(t *testing.T) {
+	f := start(t)
+	empty := planFor()
+	empty.Services[0].Updating = true
+	f.apply(empty)
+	var client sync.WaitGroup
+	began := time.Now()
+	client.Go(func() { get(t, f.client(), "https://example.com/") })
+	eventually(t, func() bool { return f.pools[poolKey{service: "web", port: 80}].waiting.Load() == 1 })
+	const wait = 600 * time.Millisecond
+	time.Sleep(wait)
+	f.apply(planFor(task(t, "next", echo)))
+	client.Wait()
+	var responses []api.TaskResponses
+	eventually(t, func() bool {
+		responses = f.responses.take()
+		return len(responses) > 0
+	})
+	if rest := time.Since(began) - wait; responses[0].Slower(rest) > 0 {
+		t.Errorf("the task's response counts as slower than the %v that its request took beside the wait", rest)
+	}
+	if i := slices.IndexFunc(f.Stats().Services, func(s api.DoorServiceUse) bool { return s.Waits == 1 }); i < 0 {
+		t.Errorf("the wait is not counted: %+v", f.Stats())
 	}
 }
 

@@ -11,20 +11,21 @@ import (
 	"github.com/quic-go/quic-go/http3"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // limits are the front door's timeouts. Only tests change them.
 type limits struct {
 	head   time.Duration // for a TLS handshake, and for the head of a request
-	hold   time.Duration // how long requests wait for a task during updates
+	hold   time.Duration // how long requests wait for the next task
 	idle   time.Duration // when unused connections of clients are closed
 	leave  time.Duration // how long clients may go on using their connections after Run's context has ended
 	settle time.Duration // how long Apply waits for open requests to draining tasks
 	stop   time.Duration // how long Run waits for open requests and upgraded connections then
 }
 
-var defaultLimits = limits{head: 15 * time.Second, hold: 30 * time.Second, idle: 3 * time.Minute, leave: 10 * time.Second, settle: onTheWay, stop: time.Hour}
+var defaultLimits = limits{head: 15 * time.Second, hold: api.DefaultClientWait, idle: 3 * time.Minute, leave: 10 * time.Second, settle: onTheWay, stop: time.Hour}
 
 // Run serves requests until ctx ends. Then it accepts no more connections, and returns when the last one
 // has ended, at the latest after an hour.

@@ -25,10 +25,11 @@ type use struct {
 type counters struct {
 	buckets []atomic.Uint64
 	total   atomic.Int64 // nanoseconds
+	waits   atomic.Uint64
 }
 
-// count adds a request.
-func (s *stats) count(service string, status int, took time.Duration) {
+// count adds a request. held: it had to wait for a task.
+func (s *stats) count(service string, status int, took time.Duration, held bool) {
 	key := use{service, status / 100}
 	found, ok := s.uses.Load(key)
 	if !ok {
@@ -38,6 +39,9 @@ func (s *stats) count(service string, status int, took time.Duration) {
 	bucket, _ := slices.BinarySearch(api.DoorBuckets, took)
 	c.buckets[bucket].Add(1)
 	c.total.Add(int64(took))
+	if held {
+		c.waits.Add(1)
+	}
 }
 
 // Stats returns the counters since the start. It forgets the services without a route. Each other service has an entry
@@ -55,7 +59,7 @@ func (d *Door) Stats() api.DoorStats {
 			continue
 		}
 		unused[u.service] = false
-		s := api.DoorServiceUse{Service: u.service, Class: strconv.Itoa(u.class) + "xx", Total: time.Duration(c.total.Load())}
+		s := api.DoorServiceUse{Service: u.service, Class: strconv.Itoa(u.class) + "xx", Total: time.Duration(c.total.Load()), Waits: c.waits.Load()}
 		for i := range c.buckets {
 			s.Buckets = append(s.Buckets, c.buckets[i].Load())
 		}

@@ -21,12 +21,12 @@ func TestStats(t *testing.T) {
 		}
 	}
 	route("api", "idle", "removed", "web")
-	d.stats.count("removed", 200, 0)
+	d.stats.count("removed", 200, 0, false)
 	route("api", "idle", "web")
-	d.stats.count("web", 200, time.Millisecond)
-	d.stats.count("web", 204, time.Millisecond+1)
-	d.stats.count("web", 404, time.Hour)
-	d.stats.count("api", 503, 0)
+	d.stats.count("web", 200, time.Millisecond, false)
+	d.stats.count("web", 204, time.Millisecond+1, false)
+	d.stats.count("web", 404, time.Hour, false)
+	d.stats.count("api", 503, 0, false)
 	buckets := func(at int) []uint64 {
 		b := make([]uint64, len(api.DoorBuckets)+1)
 		b[at]++

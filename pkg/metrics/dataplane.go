@@ -22,6 +22,7 @@ var (
 	frontendFlows   = describe("frontend_new_flows_total", "New flows to a frontend, received by this node.", frontendLabels...)
 	backendPackets  = describe("backend_packets_total", "Packets that this node forwarded to a backend of a frontend.", backendLabels...)
 	backendBytes    = describe("backend_bytes_total", "Bytes of these packets, including IP headers.", backendLabels...)
+	frontendWaits   = describe("frontend_waits_total", "New connections through this node that had to wait for the service's next task.", frontendLabels...)
 	backendFlows    = describe("backend_new_flows_total", "New flows that this node assigned to a backend.", backendLabels...)
 	backendOpen     = describe("backend_open_flows", "Open connections and UDP flows through this node to a backend, at the last count.", backendLabels...)
 	backendResets   = describe("backend_resets_total", "Connections through this node that a backend refused or reset.", backendLabels...)
@@ -51,6 +52,7 @@ func (s Sources) collectDataplane(ch chan<- prometheus.Metric) {
 		count(frontendPackets, f.Packets, labels...)
 		count(frontendBytes, f.Bytes, labels...)
 		count(frontendFlows, f.Flows, labels...)
+		count(frontendWaits, f.Waits, labels...)
 		ch <- handshakeHistogram(f.Handshakes, labels)
 	}
 	for _, b := range stats.Backends {

@@ -41,7 +41,7 @@ func sources() Sources {
 	published := api.FrontendKey{Addr: netip.IPv4Unspecified(), Port: 8080, Protocol: api.TCP}
 	stats := dataplane.Stats{
 		Frontends: []dataplane.FrontendStats{{
-			FrontendKey: published, Service: "blog_web", Counter: dataplane.Counter{Packets: 10, Bytes: 1000}, Flows: 4,
+			FrontendKey: published, Service: "blog_web", Counter: dataplane.Counter{Packets: 10, Bytes: 1000}, Flows: 4, Waits: 2,
 			Handshakes: dataplane.Handshakes{Counts: [16]uint64{1, 2, 15: 1}, Total: 5 * time.Second},
 		}},
 		Backends: []dataplane.BackendStats{{
@@ -71,7 +71,7 @@ func sources() Sources {
 		},
 		More: []prometheus.Collector{doormetrics.Collector(func() map[api.TaskID]api.DoorStats {
 			return map[api.TaskID]api.DoorStats{"d": {Connections: 5, Services: []api.DoorServiceUse{
-				{Service: "blog_web", Class: "2xx", Buckets: []uint64{1, 2, 0, 0, 0, 0, 0, 0, 3}, Total: 4 * time.Second},
+				{Service: "blog_web", Class: "2xx", Buckets: []uint64{1, 2, 0, 0, 0, 0, 0, 0, 3}, Total: 4 * time.Second, Waits: 3},
 				{Service: "blog_web", Class: "5xx", Buckets: []uint64{0, 1, 0, 0, 0, 0, 0, 0, 0}, Total: time.Second},
 			}}}
 		})},
@@ -158,6 +158,7 @@ func TestScrape(t *testing.T) {
 		"orch_frontend_handshake_seconds" + frontend + " 4 in 5 s: 1 up to 128µs, 3 up to 256µs, 3 up to 2.097152s",
 		"orch_frontend_new_flows_total" + frontend + " 4",
 		"orch_frontend_packets_total" + frontend + " 10",
+		"orch_frontend_waits_total" + frontend + " 2",
 		`orch_http_connections{task="d"} 5`,
 		`orch_http_request_seconds{service="blog_web",task="d"} 7 in 5 s: 1 up to 1ms, 4 up to 5ms, 4 up to 1m0s`,
 		`orch_http_requests_total{class="1xx",service="blog_web",task="d"} 0`,
@@ -165,6 +166,7 @@ func TestScrape(t *testing.T) {
 		`orch_http_requests_total{class="3xx",service="blog_web",task="d"} 0`,
 		`orch_http_requests_total{class="4xx",service="blog_web",task="d"} 0`,
 		`orch_http_requests_total{class="5xx",service="blog_web",task="d"} 1`,
+		`orch_http_waits_total{service="blog_web",task="d"} 3`,
 		"orch_node_certificate_expiry_timestamp_seconds{} 5000",
 		"orch_node_certificate_life_seconds{} 3600",
 		`orch_node_pair_bytes_total{from="n1",to="192.0.2.9",to_address="192.0.2.9"} 100`,

@@ -8,7 +8,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// step is a change of a task on another node. A side is nil if the task does not exist there, or if its endpoint is gone.
+// step is a change of a task on another node. A side is nil if the task does not exist there, or if the planners pass over it.
 type step struct{ was, is *api.Task }
 
 // remoteSteps returns the changes of other nodes' tasks that the planners can notice. It returns false if the inputs may
@@ -38,7 +38,7 @@ func remoteSteps(old, in Input) (steps []step, only bool) {
 		case own && (!same || !sameOwnTask(was, is)):
 			return nil, false
 		case !same:
-			steps = append(steps, step{unlessGone(was), unlessGone(is)})
+			steps = append(steps, step{unlessPast(old.View, was), unlessPast(in.View, is)})
 		}
 	}
 	return steps, known
@@ -79,8 +79,9 @@ func sameOwnTask(was, is *api.Task) bool {
 	return was.ServiceID == is.ServiceID && was.Stack == is.Stack && reflect.DeepEqual(&was.Spec, &is.Spec)
 }
 
-func unlessGone(t *api.Task) *api.Task {
-	if t == nil || t.Endpoint.State == api.EndpointGone {
+// unlessPast returns nil for a task whose endpoint is gone, unless clients wait because of it.
+func unlessPast(view *api.Snapshot, t *api.Task) *api.Task {
+	if t == nil || (t.Endpoint.State == api.EndpointGone && !promises(view, view.Services[t.ServiceID], t, ByPort)) {
 		return nil
 	}
 	return t
@@ -98,15 +99,18 @@ type traits struct {
 	endpoint         api.EndpointState
 	rank             rank
 	live, hasProcess bool
+
+	promises, successor, awaitsPeers bool
 }
 
 // traitsOf returns nil for a task that the planners pass over.
 func traitsOf(view *api.Snapshot, t *api.Task) *traits {
-	if unlessGone(t) == nil {
+	if unlessPast(view, t) == nil {
 		return nil
 	}
 	return &traits{
 		service: t.ServiceID, serviceName: t.ServiceName, slot: t.Slot, version: t.SpecVersion, node: t.NodeID, networks: t.Networks,
 		addr: t.Endpoint.Addr, endpoint: t.Endpoint.State, rank: rankOf(t), live: isLive(view, t), hasProcess: hasProcess(t),
+		promises: promises(view, view.Services[t.ServiceID], t, ByPort), successor: t.Successor, awaitsPeers: t.Status.AwaitsPeers,
 	}
 }

@@ -2,8 +2,9 @@
 // state of the cluster. It is a planner, without a clock, randomness or I/O.
 //
 // network.go and frontend.go plan the data plane, names.go and hostnames.go the name server.
-// routes.go has what HTTP routes add to both. reach.go says which tasks a name reaches. departing.go adds the
-// removed services that still run. rules.go and blocks.go have the users' rules. The comment at the top of bpf/orch.c describes the paths of packets.
+// routes.go has what HTTP routes add to both. reach.go says which tasks a name reaches, and wait.go whether clients
+// wait for the next one. departing.go adds the removed services that still run. rules.go and blocks.go have the users' rules.
+// The comment at the top of bpf/orch.c describes the paths of packets.
 //
 // How a node learns of a task on another node:
 //

@@ -9,10 +9,10 @@ import (
 )
 
 // frontends returns the virtual IPs and published ports of all services. A frontend without
-// backends refuses its clients. Host ports exist only on nodes with a backend.
+// backends refuses its clients, unless they wait. Host ports exist only on nodes with a backend or a successor.
 func frontends(view *api.Snapshot, node api.NodeID, suspects map[api.NodeID]bool, networks numbers) []api.Frontend {
 	from := ingress{view, node, suspects, hasFloating(view)}
-	live := liveTasks(view)
+	live, gaps := liveTasks(view), inGaps(view)
 	var out, early []api.Frontend
 	for _, svc := range api.Sorted(view.Services) {
 		affinity := from.balance(svc).Affinity == api.AffinityClient
@@ -23,13 +23,15 @@ func frontends(view *api.Snapshot, node api.NodeID, suspects map[api.NodeID]bool
 				Networks:    networks.ofService(svc),
 				Affinity:    affinity,
 				Backends:    from.backends(svc, api.Port{}, filter(live[svc.ID], hasProcess)),
+				Wait:        ClientWait(view, svc, gaps[svc.ID], ByVirtualIP),
 			})
 		}
 		for _, p := range svc.Ports {
 			tasks := filter(live[svc.ID], func(t *api.Task) bool {
 				return serves(t) && svc.Target(t, p) != 0 && (!p.Host || t.NodeID == node)
 			})
-			if p.Host && len(tasks) == 0 {
+			wait := portWait(view, svc, gaps[svc.ID], p, node)
+			if p.Host && len(tasks) == 0 && wait == 0 {
 				continue
 			}
 			list := &out
@@ -44,6 +46,7 @@ func frontends(view *api.Snapshot, node api.NodeID, suspects map[api.NodeID]bool
 				DSR:         hasDSR(view, svc),
 				Allow:       p.Allow,
 				Backends:    from.backends(svc, p, tasks),
+				Wait:        wait,
 			}))
 		}
 	}
@@ -85,7 +88,8 @@ type ingress struct {
 // backends returns the service's tasks as backends of a published port, or with the zero port of
 // its virtual IP. The tasks of the best rank get new flows, and the others keep the flows that they have.
 func (in ingress) backends(svc *api.Service, port api.Port, tasks []*api.Task) []api.Backend {
-	best, suspect := bestRank(tasks), Suspected(tasks, in.node, in.suspects)
+	heard := filter(tasks, func(t *api.Task) bool { return !IsSilent(in.view, t) })
+	best, suspect := bestRank(heard), Suspected(heard, in.node, in.suspects)
 	local := func(t *api.Task) bool { return t.NodeID == in.node && !svc.IsCanary(t) } // a canary has the same share on all nodes
 	here := in.balance(svc).Local && bestRank(filter(tasks, local)) == rankReady
 	var list []api.Backend
@@ -98,7 +102,7 @@ func (in ingress) backends(svc *api.Service, port api.Port, tasks []*api.Task) [
 			Addr:     t.Endpoint.Addr,
 			Port:     svc.Target(t, port),
 			Weight:   weight,
-			Draining: rankOf(t) != best || suspect[t.ID],
+			Draining: rankOf(t) != best || suspect[t.ID] || IsSilent(in.view, t),
 		})
 	}
 	if canary := slices.IndexFunc(tasks, func(t *api.Task) bool { return svc.IsCanary(t) && rankOf(t) == best }); canary >= 0 {

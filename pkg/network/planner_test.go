@@ -14,7 +14,7 @@ import (
 )
 
 // richBlog is blog with all that makes the planners read more of a task: routes, a front door, a canary, ports of an
-// earlier version, host names, the nodes' network, a reach, a service whose tasks all start, one without networks,
+// earlier version, host names, the nodes' network, a reach, a service whose clients wait, one without networks,
 // and trusted proxies.
 func richBlog() *api.Snapshot {
 	snap := blog()
@@ -40,6 +40,10 @@ func richBlog() *api.Snapshot {
 		task("f2", "door", "b", "10.128.0.31", api.EndpointReady),
 	} {
 		snap.Tasks[t.ID] = t
+	}
+	snap.Services["cache"].Spec.Replicas = 1
+	for _, id := range []api.TaskID{"c1", "c2"} {
+		snap.Tasks[id].Desired, snap.Tasks[id].Successor = api.DesiredRun, true
 	}
 	return snap
 }
@@ -76,6 +80,11 @@ func anyChange(random *rand.Rand, snap *api.Snapshot) api.Change {
 			t.Status.State = oneOf(random, api.TaskPending, api.TaskAssigned, api.TaskPreparing, api.TaskStarting, api.TaskRunning, api.TaskShutdown, api.TaskOrphaned)
 		},
 		func() { t.Status.ExposedPort++ },
+		func() { t.Status.AwaitsPeers = !t.Status.AwaitsPeers },
+		func() { t.Successor = !t.Successor },
+		func() { t.Followed = !t.Followed },
+		func() { t.Endpoint.Closed = !t.Endpoint.Closed },
+		func() { t.Reason = oneOf(random, "", api.ReasonNoNode.Text()) },
 		func() { t.Spec.Container = &api.ContainerOptions{DNSSearch: []string{fmt.Sprint(random.Int())}} },
 		func() {
 			c = setList(snap, oneOf(random, "office", "cdn"), fmt.Sprintf("2001:db8:%x:%x::/64", random.IntN(1<<16), random.IntN(1<<16)))[0]

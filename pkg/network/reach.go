@@ -15,6 +15,7 @@ const (
 	rankDraining      // serves until it stops
 	rankStarting
 	rankAbsent   // may still serve: see api.Task.Absent
+	rankClosed   // see api.Endpoint
 	rankStopping // was told to stop before it was ready
 )
 
@@ -24,6 +25,8 @@ func rankOf(t *api.Task) rank {
 		return rankAbsent
 	case t.Endpoint.State == api.EndpointReady:
 		return rankReady
+	case t.Endpoint.State == api.EndpointDraining && t.Endpoint.Closed:
+		return rankClosed
 	case t.Endpoint.State == api.EndpointDraining:
 		return rankDraining
 	case t.Desired == api.DesiredStop:

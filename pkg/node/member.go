@@ -236,6 +236,7 @@ func (m *member) openAgent() error {
 		Dataplane: m.network, Tunnels: tunnels{m.network.tunnels}, Ports: m.sysctls, Names: m.network.names, Follower: m.traffic.follower, Gossip: m.gossip,
 		Managers: managers, Fence: m.fence, Copies: m.managers, Search: m.network.resolv.Search,
 		Info: m.info, Now: time.Now, Log: m.log.With("part", "agent"), MayBeShared: volumes.MayBeShared, ShutsDown: reboot.ShutsDown,
+		Probe: m.probeKernel,
 	})
 	m.network.calls = &netrules.Ledger{Take: m.network.TakeCalls, View: m.agent.View, Now: time.Now, Log: m.log}
 	m.run("sweep", m.sweep)

@@ -51,6 +51,7 @@ func Plan(in Input) []api.Change {
 		p.leaveFailedNetwork(t)
 	}
 	p.followOwners()
+	p.closeEndpoints()
 	for _, svc := range api.Sorted(in.Snapshot.Services) {
 		switch {
 		case svc.Spec.Job != nil:
@@ -172,6 +173,7 @@ func (p *planner) create(svc *api.Service, s *slot, r restart) {
 		CreatedAt:   p.Now,
 		NotBefore:   r.notBefore,
 		FirstReady:  r.firstReady,
+		Successor:   p.isWorthWaiting(svc, s, r),
 	}}
 	what := "created"
 	if r.reason != "" {

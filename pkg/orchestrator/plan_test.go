@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/orchestrator"
@@ -156,7 +157,8 @@ func (tt planTest) run(t *testing.T) {
 		Snapshot: tt.snap, Now: now, Acked: 50,
 		NewID: func() api.TaskID { created++; return api.TaskID(fmt.Sprintf("new%d", created)) },
 	})
-	if diff := cmp.Diff(tt.want, got, byValue); diff != "" {
+	marks := cmpopts.IgnoreFields(api.Task{}, "Successor", "Followed") // gap_test.go follows them through whole replacements
+	if diff := cmp.Diff(tt.want, got, byValue, marks); diff != "" {
 		t.Errorf("changes (-want +got):\n%s", diff)
 	}
 }

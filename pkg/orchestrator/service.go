@@ -166,7 +166,7 @@ func (p *planner) settle(svc *api.Service, s *slot) phase {
 	keep := len(stale) > 0 && stale[0].Status.State == api.TaskRunning
 	for i, t := range stale {
 		if i > 0 || !keep {
-			p.retire(t, p.staleReason(svc, t))
+			p.relieve(t, p.staleReason(svc, t))
 		}
 	}
 	switch {
@@ -243,8 +243,7 @@ func (s *slot) progress(svc *api.Service) phase {
 
 // findsNoNode reports whether a pending task has been refused a node or an address.
 func findsNoNode(t *task) bool {
-	code := api.ReasonOf(t.Reason)
-	return code == api.ReasonNoNode || code == api.ReasonNoAddress || code == api.ReasonWaiting
+	return t.IsRefused() || api.ReasonOf(t.Reason) == api.ReasonWaiting
 }
 
 // wasStopped reports whether the slot's last task was stopped for the present change, and not lost with its node. Its

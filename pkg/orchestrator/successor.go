@@ -201,7 +201,7 @@ func (p *planner) stopFor(svc *api.Service, s *slot, reason string) bool {
 	if p.isLastKnown(s.old) || !p.claim(svc, s) {
 		return false
 	}
-	p.retire(s.old, reason)
+	p.relieve(s.old, reason)
 	s.old, s.phase = nil, coming
 	return true
 }

@@ -84,7 +84,7 @@ func (p *planner) yieldVolume(t *task) {
 		return
 	}
 	if work := p.Snapshot.HoldOn(t.Task, node); work != "" {
-		p.retire(t, "stopped for "+work)
+		p.relieve(t, "stopped for "+work)
 	}
 	if name, cause := volume.Unmet(t.Task, &node.Info); cause != volume.NoCause && t.Status.State.Before(api.TaskStarting) {
 		p.retire(t, "not started: the volume "+name+" "+cause.Text(node.Hostname))

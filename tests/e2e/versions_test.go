@@ -36,6 +36,7 @@ var newerKeys = []struct{ key, since, service, rest string }{
 	{key: "port's `allow`", since: "0.4", service: "ports: [{target: 80, x-orch: {allow: [192.0.2.0/24]}}]"},
 	{key: "x-orch.eject", since: "0.5", service: "x-orch: {eject: false}"},
 	{key: "x-orch.slow_start", since: "0.5", service: "x-orch: {slow_start: 30s}"},
+	{key: "x-orch.client_wait", since: "0.6", service: "x-orch: {client_wait: 0}"},
 	{key: "`internet`", since: "0.5", service: "x-orch: {reach: [internet]}"},
 	{key: "triggers", since: "0.3", service: "init: true", rest: "jobs: {nightly: {image: none, triggers: {schedule: ['0 3 * * *']}}}"},
 }

@@ -92,7 +92,7 @@ func (d *daemon) openMember() {
 	d.agent = agent.New(agent.Config{
 		Node: id.Node, Addr: netip.MustParseAddrPort(d.apiAddr()), Runtime: mirroredEngine{engineClient{d}},
 		Links: kernel, Dataplane: kernel, Tunnels: tunnels{kernel}, Ports: kernel, Names: kernel, Follower: kernel, Fence: fence{kernel},
-		Gossip: d.gossip, Managers: d.directory, Copies: d.directory,
+		Gossip: d.gossip, Managers: d.directory, Copies: d.directory, Probe: d.probe,
 		MayBeShared: func(context.Context, string) bool { return false },
 		Search:      func() []string { return nil }, Info: d.info, Now: d.clock.Now, Log: d.log,
 	})

@@ -249,8 +249,10 @@ func (r engineClient) StopTask(ctx context.Context, id api.TaskID, grace time.Du
 	return err
 }
 
-func (r engineClient) StopTaskAfter(ctx context.Context, id api.TaskID, grace time.Duration, await func()) error {
-	await()
+func (r engineClient) StopTaskAfter(ctx context.Context, id api.TaskID, grace time.Duration, await func() bool) error {
+	if !await() {
+		return nil
+	}
 	return r.StopTask(ctx, id, grace)
 }
 

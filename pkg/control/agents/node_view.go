@@ -95,13 +95,18 @@ func serviceView(svc *api.Service) *api.Service {
 	return view
 }
 
-// taskView returns what other nodes need to reach a task.
+// taskView returns what other nodes need to reach a task, or to let clients wait for it.
 func taskView(t *api.Task) *api.Task {
-	return &api.Task{
+	view := &api.Task{
 		Meta: t.Meta, ID: t.ID, ServiceID: t.ServiceID, ServiceName: t.ServiceName, Stack: t.Stack,
 		Slot: t.Slot, NodeID: t.NodeID, Networks: t.Networks, Endpoint: t.Endpoint,
-		Desired: t.Desired, Status: api.TaskStatus{State: t.Status.State, ExposedPort: t.Status.ExposedPort}, SpecVersion: t.SpecVersion,
+		Desired: t.Desired, SpecVersion: t.SpecVersion, Successor: t.Successor, Followed: t.Followed,
+		Status: api.TaskStatus{State: t.Status.State, ExposedPort: t.Status.ExposedPort, AwaitsPeers: t.Status.AwaitsPeers},
 	}
+	if t.IsRefused() {
+		view.Reason = api.ReasonOf(t.Reason).Text() // without the details
+	}
+	return view
 }
 
 // ownView adds what a task's own node needs to run the task.
@@ -109,6 +114,6 @@ func ownView(t *api.Task) *api.Task {
 	view := taskView(t)
 	view.Spec, view.Status, view.Fetch, view.NetworkOf = t.Spec, t.Status, t.Fetch, t.NetworkOf
 	view.ReadySince, view.Expects, view.Reason = t.ReadySince, t.Expects, t.Reason
-	view.MustBeReachable = t.MustBeReachable
+	view.MustBeReachable, view.ClosedRound = t.MustBeReachable, t.ClosedRound
 	return view
 }

@@ -152,7 +152,7 @@ func countSlots(snap *api.Snapshot, svc *api.Service, tasks []*api.Task, acked a
 	for _, t := range tasks {
 		slot := t.SlotKey()
 		switch {
-		case t.Status.State.Terminal(), spreading[slot] && findsNoRoom(t): // nobody waits for a move that is postponed
+		case t.Status.State.Terminal(), spreading[slot] && t.IsRefused(): // nobody waits for a move that is postponed
 			continue
 		case t.Desired != api.DesiredRun:
 			c.leaving++
@@ -189,12 +189,6 @@ func rebalancedSlots(tasks []*api.Task) map[api.SlotKey]bool {
 }
 
 func runs(t *api.Task) bool { return t.Desired == api.DesiredRun && t.Status.State == api.TaskRunning }
-
-// findsNoRoom reports whether a task waits for a node or an address.
-func findsNoRoom(t *api.Task) bool {
-	code := api.ReasonOf(t.Reason)
-	return t.Status.State == api.TaskPending && (code == api.ReasonNoNode || code == api.ReasonNoAddress)
-}
 
 func isBeingRestarted(t *api.Task) bool {
 	return api.ReasonOf(t.Moving) == api.ReasonRestarted && !t.Status.State.Terminal()

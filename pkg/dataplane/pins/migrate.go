@@ -35,7 +35,7 @@ var observed = map[string]func(*transfer) error{
 	"udp_brief_sessions": (*transfer).copyEntries, "udp_brief_sessions6": (*transfer).copyEntries,
 	"fragments": (*transfer).copyEntries, "fragments6": (*transfer).copyEntries,
 	"resolved": (*transfer).copyEntries, "talks": (*transfer).copyEntries,
-	"departed":       (*transfer).copyEntries,
+	"departed": (*transfer).copyEntries, "gaps": (*transfer).copyEntries,
 	"frontend_stats": (*transfer).addCounters, "backend_stats": (*transfer).addCounters, "verdicts": (*transfer).addCounters,
 	"handshakes": (*transfer).addCounters, "examples": (*transfer).addCounters, "reply_stats": (*transfer).addCounters,
 	// Not copied: the counters of high ids begin at 0 again.
@@ -47,6 +47,7 @@ var observed = map[string]func(*transfer) error{
 	"served_ports":   nil, // not copied: the next handshake sets it
 	"restraints":     nil, // not copied: the daemon renews them every second
 	"detours":        nil, // likewise
+	"waiting":        nil, // not copied: a few connections are counted twice
 	"shares":         nil, // not copied: clients begin with full shares
 	"calls":          nil, // not copied: the daemon empties it every few seconds
 	"packet_room":    nil, // scratch memory

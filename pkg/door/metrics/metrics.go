@@ -13,6 +13,7 @@ var (
 	// may run long after its successor has started.
 	doorConnections = prometheus.NewDesc("orch_http_connections", "Open connections of clients to a front door on this node.", []string{"task"}, nil)
 	doorRequests    = prometheus.NewDesc("orch_http_requests_total", "Requests that a front door on this node has answered, by service and class of the status.", []string{"service", "class", "task"}, nil)
+	doorWaits       = prometheus.NewDesc("orch_http_waits_total", "Requests among these that had to wait for a task.", []string{"service", "task"}, nil)
 	doorDurations   = prometheus.NewDesc("orch_http_request_seconds", "Duration of these requests, until the end of the answer.", []string{"service", "task"}, nil)
 )
 
@@ -28,6 +29,7 @@ func (c Collector) Collect(ch chan<- prometheus.Metric) {
 			for class, n := range sum.requests {
 				ch <- sample(doorRequests, prometheus.CounterValue, float64(n), service, class, string(task))
 			}
+			ch <- sample(doorWaits, prometheus.CounterValue, float64(sum.waits), service, string(task))
 			ch <- histogram(&sum.durations, service, string(task))
 		}
 	}
@@ -37,6 +39,7 @@ func (c Collector) Collect(ch chan<- prometheus.Metric) {
 type serviceSum struct {
 	requests  map[string]uint64 // by class
 	durations api.DoorServiceUse
+	waits     uint64
 }
 
 // byService adds up the counters. Each class begins at 0, so that rate() sees the first error.
@@ -56,6 +59,7 @@ func byService(uses []api.DoorServiceUse) map[string]*serviceSum {
 			sum.durations.Buckets[min(i, len(api.DoorBuckets))] += n
 		}
 		sum.durations.Total += use.Total
+		sum.waits += use.Waits
 	}
 	return sums
 }

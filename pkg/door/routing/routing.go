@@ -157,8 +157,9 @@ func (p *Planner) planServices(view *api.Snapshot, node api.NodeID, suspects map
 			continue
 		}
 		fresh := api.DoorService{
-			Name: s.Spec.Name, Updating: awaited(s.Service, tasks[s.ID]), Backends: backends(view, s.Service, tasks[s.ID], node, suspects),
-			KeepOutliers: s.Spec.Balance.KeepOutliers, SlowStart: s.Spec.Balance.SlowStart,
+			Name: s.Spec.Name, Backends: backends(view, s.Service, tasks[s.ID], node, suspects),
+			Updating:     network.ClientWait(view, s.Service, tasks[s.ID], network.ByRoute) > 0,
+			KeepOutliers: s.Spec.Balance.KeepOutliers, SlowStart: s.Spec.Balance.SlowStart, ClientWait: s.Spec.Balance.ClientWait,
 		}
 		if !reflect.DeepEqual(s.tasks, fresh) {
 			s.tasks, same = fresh, false
@@ -172,27 +173,6 @@ func (p *Planner) planServices(view *api.Snapshot, node api.NodeID, suspects map
 		all = append(all, s.tasks)
 	}
 	return all
-}
-
-// awaited reports whether a service without a ready task will soon have one: it is being updated, or its
-// next task starts and the last one did not fail.
-func awaited(svc *api.Service, tasks []*api.Task) bool {
-	if svc.Update.Running() {
-		return true
-	}
-	var last *api.Task // of those that have ended
-	coming := false
-	for _, t := range tasks {
-		switch {
-		case t.Status.State.Terminal():
-			if last == nil || t.CompareAge(last) > 0 {
-				last = t
-			}
-		case t.Desired == api.DesiredRun && t.Endpoint.State != api.EndpointReady:
-			coming = true
-		}
-	}
-	return coming && (last == nil || last.Status.State != api.TaskFailed && last.Status.State != api.TaskRejected)
 }
 
 // backends returns the tasks that serve requests, sorted by address. Unlike the data plane, the front
@@ -210,6 +190,9 @@ func backends(view *api.Snapshot, svc *api.Service, tasks []*api.Task, node api.
 		}
 		if t.Absent() {
 			b.Draining = anyReady
+		}
+		if network.IsSilent(view, t) {
+			b.Draining = true
 		}
 		if svc.IsCanary(t) {
 			b.Percent = svc.Spec.Canary.Percent

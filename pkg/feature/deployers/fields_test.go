@@ -55,7 +55,7 @@ var harmlessFields = map[string]string{
 	"Hook":          "Command Env User WorkingDir",
 	"InitContainer": "Env Entrypoint Command User WorkingDir ReadOnly",
 	"PreStartStep":  "OwnImage",
-	"Balance":       "Affinity Local KeepOutliers SlowStart",
+	"Balance":       "Affinity Local KeepOutliers SlowStart ClientWait",
 	"BackupPolicy":  "Every Keep Verify Dump Volume At Timezone Thin", // the service must mount the volume
 	"Thinning":      "Hourly Daily Weekly",                            // only for new backups
 	"Dump":          "Kind Command Load",

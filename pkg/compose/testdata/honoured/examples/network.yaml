@@ -17,7 +17,7 @@ services:
     ports:
       - {target: 80, published: "8080", host_ip: 127.0.0.1, protocol: udp}
       - {target: 81, mode: host, x-orch: {allow: [192.0.2.0/24], limit: {connections: 6/30s}}}
-    x-orch: {affinity: client, eject: false, fail_on_errors: true, prefer: local, progress_deadline: 3m, return: dsr, slow_start: 1m}
+    x-orch: {affinity: client, client_wait: 10s, eject: false, fail_on_errors: true, prefer: local, progress_deadline: 3m, return: dsr, slow_start: 1m}
   web:
     image: app:1
     x-orch:

@@ -1,0 +1,58 @@
+package orchestrator
+
+import (
+	"slices"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+// Between two tasks of a slot, a service may have none that is ready. The nodes let new clients wait in this gap, if the
+// marks of this file say that another task is on its way: see network.ClientWait.
+
+// relieve retires a task whose slot gets another one.
+func (p *planner) relieve(t *task, reason string) {
+	if isActive(t) && t.Status.State != api.TaskPending {
+		t.edit().Followed = hasClients(t)
+	}
+	p.retire(t, reason)
+}
+
+// hasClients reports whether a task has served, or clients have waited for it.
+func hasClients(t *task) bool { return !t.ReadySince.IsZero() || t.Successor }
+
+// isWorthWaiting reports whether clients should wait for the task that a slot gets now.
+func (p *planner) isWorthWaiting(svc *api.Service, s *slot, r restart) bool {
+	if svc.Spec.Mode.Job() || !slices.ContainsFunc(s.tasks, hasClients) {
+		return false
+	}
+	isLate := r.notBefore.After(p.Now.Add(svc.Spec.Balance.ClientWait.Limit()))
+	return !isLate && !s.loops(svc, p.Now)
+}
+
+// closeEndpoints closes the endpoints of the tasks whose stop signal is due, and tells a task's node when all kernels
+// know that. A sidecar's task closes the endpoint of its owner.
+func (p *planner) closeEndpoints() {
+	closing := map[api.TaskID]bool{}
+	for _, t := range p.tasks {
+		if t.Status.Closing != 0 {
+			closing[t.EndpointOwner()] = true
+		}
+	}
+	for _, t := range p.tasks {
+		if closed := closing[t.ID] && t.Endpoint.State == api.EndpointDraining; closed != t.Endpoint.Closed {
+			t.edit().Endpoint.Closed = closed
+		}
+		if t.Status.Closing != 0 && t.Status.Closing != t.ClosedRound && p.isClosed(t.EndpointOwner()) {
+			t.edit().ClosedRound = t.Status.Closing
+		}
+	}
+}
+
+// isClosed reports whether no live node sends new clients to a task's endpoint in place of a wait.
+func (p *planner) isClosed(id api.TaskID) bool {
+	stored := p.Snapshot.Tasks[id]
+	if stored == nil || stored.Endpoint.State != api.EndpointDraining {
+		return true
+	}
+	return stored.Endpoint.Closed && p.Acked >= stored.Meta.Modified
+}
