@@ -31,6 +31,15 @@ struct {
 	__type(value, enum entrance_flags);
 } entrances SEC(".maps");
 
+/* The cluster's floating addresses, IPv4 as ::ffff:a.b.c.d. */
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(max_entries, 256);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, struct addr6);
+	__type(value, __u32);
+} floating SEC(".maps");
+
 /* Floating address -> end of its handover, in nanoseconds since boot: see in_handover. */
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);

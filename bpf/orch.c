@@ -42,7 +42,7 @@
  *   routing table, with the address that the client used as their source. FIN and RST
  *   still go through A, which must know that the connection ends.
  *
- * A task calls a virtual IP, or a published port of any node
+ * A task calls a virtual IP, or a published port of any node or floating address
  *
  *   The same path, with the task's node as A. The reply returns to the task. Virtual IPs
  *   keep the port, and answer only tasks that share a network with the service.
@@ -124,6 +124,7 @@
  *   node_config    array     this node                          by user space
  *   members        hash      underlay addresses of the nodes    by user space
  *   entrances      hash      device -> what arrives there       by user space
+ *   floating       hash      the cluster's floating addresses   by user space
  *   handovers      hash      floating address -> end of a move  by user space
  *   hops           hash      node -> next hop, per CPU          on all nodes
  *   neighbours     array     next hop -> last use by the kernel on all nodes

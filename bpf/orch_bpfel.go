@@ -502,6 +502,7 @@ const (
 	OrchMapEntrances         = "entrances"
 	OrchMapExamples          = "examples"
 	OrchMapFailures          = "failures"
+	OrchMapFloating          = "floating"
 	OrchMapFlows             = "flows"
 	OrchMapFlows6            = "flows6"
 	OrchMapFragments         = "fragments"
@@ -632,6 +633,7 @@ type OrchMapSpecs struct {
 	Entrances         *ebpf.MapSpec `ebpf:"entrances"`
 	Examples          *ebpf.MapSpec `ebpf:"examples"`
 	Failures          *ebpf.MapSpec `ebpf:"failures"`
+	Floating          *ebpf.MapSpec `ebpf:"floating"`
 	Flows             *ebpf.MapSpec `ebpf:"flows"`
 	Flows6            *ebpf.MapSpec `ebpf:"flows6"`
 	Fragments         *ebpf.MapSpec `ebpf:"fragments"`
@@ -728,6 +730,7 @@ type OrchMaps struct {
 	Entrances         *ebpf.Map `ebpf:"entrances"`
 	Examples          *ebpf.Map `ebpf:"examples"`
 	Failures          *ebpf.Map `ebpf:"failures"`
+	Floating          *ebpf.Map `ebpf:"floating"`
 	Flows             *ebpf.Map `ebpf:"flows"`
 	Flows6            *ebpf.Map `ebpf:"flows6"`
 	Fragments         *ebpf.Map `ebpf:"fragments"`
@@ -792,6 +795,7 @@ func (m *OrchMaps) Close() error {
 		m.Entrances,
 		m.Examples,
 		m.Failures,
+		m.Floating,
 		m.Flows,
 		m.Flows6,
 		m.Fragments,

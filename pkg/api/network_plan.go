@@ -17,7 +17,9 @@ type NetworkPlan struct {
 	Pool       netip.Prefix // task addresses and virtual IPs
 	Pool6      netip.Prefix // IPv6 addresses, see Address6; unset: none
 	// Members are all nodes, including this one. VXLAN from other sources is dropped.
-	Members   []Member
+	Members []Member
+	// Floating are the cluster's floating addresses, ascending. Tasks reach published ports there as at a member's address.
+	Floating  []netip.Addr
 	Endpoints []PlanEndpoint
 	Frontends []Frontend
 	Tunnels   TunnelPlan

@@ -133,6 +133,7 @@ func (d *Dataplane) add(have, want *state) error {
 	}
 	if err := errors.Join(
 		put(d.maps["members"], have.members, want.members),
+		put(d.maps["floating"], have.floating, want.floating),
 		put(d.maps["net_pairs"], have.pairs, want.pairs),
 		put(d.maps["endpoints"], have.endpoints, want.endpoints),
 		put(d.maps["backends"], have.backends, want.backends),
@@ -200,6 +201,7 @@ func (d *Dataplane) remove(have, want *state) error {
 		deleteKeys(d.maps["departed"], members),
 		del(d.maps["endpoints"], have.endpoints, want.endpoints),
 		del(d.maps["net_pairs"], have.pairs, want.pairs),
+		del(d.maps["floating"], have.floating, want.floating),
 		del(d.maps["members"], have.members, want.members),
 		d.removeRules(&have.rules, &want.rules),
 		d.detachDevices(want),

@@ -21,7 +21,7 @@ func (d *Dataplane) onlyBackends(plan api.NetworkPlan, mtu int) ([]api.Frontend,
 	last := d.last
 	if last == nil || d.have == nil || !d.switched || d.have.node.Mtu != uint32(mtu) ||
 		plan.Node != last.Node || plan.Underlay != last.Underlay || plan.Pool != last.Pool || plan.Pool6 != last.Pool6 ||
-		!equal(plan.Members, last.Members, sameMember) || !sameTunnels(plan.Tunnels, last.Tunnels) ||
+		!equal(plan.Members, last.Members, sameMember) || !slices.Equal(plan.Floating, last.Floating) || !sameTunnels(plan.Tunnels, last.Tunnels) ||
 		!equal(plan.Endpoints, last.Endpoints, sameEndpoint) || !reflect.DeepEqual(plan.Rules, last.Rules) ||
 		len(plan.Frontends) != len(last.Frontends) {
 		return nil, false

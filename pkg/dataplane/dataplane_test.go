@@ -185,6 +185,8 @@ func TestDataplane(t *testing.T) {
 				{"floating address: handover", testHandover},
 				{"floating address: stale flow", testStaleFlow},
 				{"floating address: rules", testMoveKeepsRules},
+				{"floating address: task calls", testTaskCallsFloatingAddress},
+				{"floating address: masqueraded call", testMasqueradedCallGoesOn},
 				{"answers keep a flow", testAnswersKeepAFlow},
 				{"backend gone", testBackendGone},
 				{"sweep under traffic", testSweepUnderTraffic},

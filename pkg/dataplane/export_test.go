@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/bpf"
+	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/dataplane/pins"
 )
 
@@ -97,6 +98,14 @@ func (d *Dataplane) IsEstablished(client, dest netip.AddrPort) bool {
 		ClientPort: be16(client.Port()), DestPort: be16(dest.Port()), Proto: unix.IPPROTO_UDP,
 	}
 	return d.maps["udp_flows"].Lookup(key, new(bpf.OrchFlow)) == nil
+}
+
+// HasLongTimeout reports whether a client's TCP flow has the timeout of an established connection.
+func (d *Dataplane) HasLongTimeout(client, dest netip.AddrPort) bool {
+	t := tracer{view: &view{state: d.ends(), maps: d.maps}, req: api.NetTraceRequest{Client: client}}
+	t.p = packet{saddr: t.short(client.Addr()), sport: be16(client.Port()), dport: be16(dest.Port()), proto: unix.IPPROTO_TCP}
+	f, _ := t.flow(t.short(dest.Addr()), dest.Addr())
+	return f.Flags&bpf.OrchSeenSEEN_ESTABLISHED != 0
 }
 
 // SessionsOf counts the IPv4 sessions of a client.

@@ -76,17 +76,18 @@ func (d *Dataplane) FollowHolder(addr, holder netip.Addr) ([]api.OpenFlow, error
 		}
 	}
 	if be32(holder) != s.node.Underlay {
-		errs = append(errs, d.expireFlows(addr))
+		errs = append(errs, d.expireFlows(s, addr))
 	}
 	slices.SortFunc(open, func(a, b api.OpenFlow) int { return cmp.Compare(a.Idle, b.Idle) })
 	return open[:min(len(open), mostOpenFlows)], errors.Join(errs...)
 }
 
 // expireFlows gives the flows to an address the short timeout of a handshake, because a former holder does not see
-// their end. A client's next packet restores the long timeout.
-func (d *Dataplane) expireFlows(addr netip.Addr) error {
+// their end. A client's next packet restores the long timeout. The flows of tasks stay with the tasks' node.
+func (d *Dataplane) expireFlows(s *state, addr netip.Addr) error {
 	expire := func(id flowID, f *bpf.OrchFlow) bool {
-		if id.dest.Addr() != addr || f.Flags&bpf.OrchSeenSEEN_ESTABLISHED == 0 {
+		_, ofTask := s.endpoints[s.short(id.client.Addr())]
+		if id.dest.Addr() != addr || ofTask || f.Flags&bpf.OrchSeenSEEN_ESTABLISHED == 0 {
 			return false
 		}
 		f.Flags &^= bpf.OrchSeenSEEN_ESTABLISHED

@@ -152,6 +152,91 @@ func testMoveKeepsRules(t *testing.T, c *cluster) {
 	c.apply(c.backends(1, 2, 3)...)
 }
 
+// applyFloating gives every node a plan with floating addresses.
+func (c *cluster) applyFloating(addrs []netip.Addr, backends ...api.Backend) {
+	c.t.Helper()
+	for _, n := range c.nodes {
+		plan := c.plan(n, backends...)
+		plan.Floating = addrs
+		n.apply(plan)
+	}
+}
+
+// The task's own node balances the call, wherever the address is. A move leaves the connection its long timeout.
+func testTaskCallsFloatingAddress(t *testing.T, c *cluster) {
+	own, four := c.caller.node, netip.MustParseAddr("172.31.77.54")
+	both := []netip.Addr{four, outer6(four)}
+	for addr, seen := range map[netip.Addr]netip.Addr{four: c.caller.addr, outer6(four): inner6(c.caller.addr)} {
+		at := netip.AddrPortFrom(addr, publishedPort)
+		release := c.hold(c.nodes[1], addr)
+		for i, w := range c.web {
+			c.applyFloating(both, c.backends(i+1)...)
+			c.caller.asks(at, w.name, seen)
+		}
+		conn, err := c.caller.dial(at)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		if _, err := ask(conn, "who"); err != nil {
+			t.Fatal(err)
+		}
+		release()
+		for _, n := range c.nodes {
+			if _, err := n.dp.FollowHolder(addr, c.nodes[2].addr); err != nil {
+				t.Fatal(err)
+			}
+		}
+		client := netip.MustParseAddrPort(conn.LocalAddr().String())
+		if !own.dp.HasLongTimeout(client, at) {
+			t.Errorf("after a move, the connection from %s to %s would be forgotten within seconds", client, at)
+		}
+		c.applyFloating(both, append(draining(c.backends(3)), c.backends(1)...)...)
+		if answer, err := ask(conn, "who"); err != nil || !strings.HasPrefix(answer, "web3 ") {
+			t.Errorf("the connection to %s after a move: %q, %v", at, answer, err)
+		}
+		trace := func() *api.NetTrace {
+			var got *api.NetTrace
+			own.must(func() (err error) {
+				got, err = own.dp.Trace(api.NetTraceRequest{Client: client, Addr: addr, Port: publishedPort, Protocol: api.TCP})
+				return err
+			})
+			return got
+		}
+		if got := trace(); got.Verdict != "forwarded-tunnel" || !got.Remembered {
+			t.Errorf("trace to %s: %+v", at, got)
+		}
+		c.applyFloating(nil, append(draining(c.backends(3)), c.backends(1)...)...)
+		if got := trace(); got.Verdict != "passed-outside" {
+			t.Errorf("trace to the removed address %s: %+v", at, got)
+		}
+	}
+	c.apply(c.backends(1, 2, 3)...)
+}
+
+// A connection that an earlier version has masqueraded stays with netfilter.
+func testMasqueradedCallGoesOn(t *testing.T, c *cluster) {
+	own, addr := c.caller.node, netip.MustParseAddr("172.31.77.55")
+	at := netip.AddrPortFrom(addr, publishedPort)
+	defer c.hold(c.nodes[1], addr)()
+	own.must(func() error { return writeSysctl("ipv4/conf/orc-caller/forwarding", "1") })
+	defer own.must(func() error { return writeSysctl("ipv4/conf/orc-caller/forwarding", "0") })
+	own.nft(`table ip outside { chain post { type nat hook postrouting priority 100; oif eth0 masquerade; }; }`)
+	defer own.nft("delete table ip outside")
+	c.apply(c.backends(2)...)
+	conn, err := c.caller.dial(at)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	c.applyFloating([]netip.Addr{addr}, c.backends(2)...)
+	if answer, err := ask(conn, "who"); err != nil || !strings.HasPrefix(answer, "web2 "+own.addr.String()) {
+		t.Errorf("the masqueraded connection: %q, %v", answer, err)
+	}
+	c.caller.asks(at, "web2", c.caller.addr)
+	c.apply(c.backends(1, 2, 3)...)
+}
+
 // hold gives an address to a node, and makes the client look for it again.
 func (c *cluster) hold(n *node, addr netip.Addr) (release func()) {
 	flags := ""

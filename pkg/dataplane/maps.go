@@ -72,7 +72,7 @@ func entries[K comparable, V any](m *ebpf.Map) (map[K]V, error) {
 // read reads the state from the maps.
 func (d *Dataplane) read() (*state, error) {
 	s := &state{tables: make(map[uint32][]uint32)}
-	var errs [8]error
+	var errs [9]error
 	errs[0] = d.maps["node_config"].Lookup(uint32(0), &s.node)
 	s.members, errs[1] = entries[uint32, bpf.OrchMemberFlags](d.maps["members"])
 	s.endpoints, errs[2] = entries[uint32, bpf.OrchEndpoint](d.maps["endpoints"])
@@ -82,6 +82,9 @@ func (d *Dataplane) read() (*state, error) {
 	s.frontends, errs[5] = entries[bpf.OrchFrontend6Key, bpf.OrchFrontend](d.maps["frontends6"])
 	s.backends, errs[6] = entries[uint32, bpf.OrchBackend](d.maps["backends"])
 	s.rules, errs[7] = d.readRules()
+	if m := d.maps["floating"]; m != nil { // tests also load the programs of earlier releases
+		s.floating, errs[8] = entries[bpf.OrchAddr6, uint32](m)
+	}
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, err
 	}

@@ -15,6 +15,7 @@ import (
 type state struct {
 	node      bpf.OrchNodeConfig
 	members   map[uint32]bpf.OrchMemberFlags
+	floating  map[bpf.OrchAddr6]uint32
 	endpoints map[uint32]bpf.OrchEndpoint
 	pairs     map[bpf.OrchNetPair]uint32
 	frontends map[bpf.OrchFrontend6Key]bpf.OrchFrontend
@@ -73,6 +74,7 @@ func wanted(plan api.NetworkPlan, have *state, mtu int) *state {
 	s := &state{
 		node:      nodeConfig(plan, mtu),
 		members:   make(map[uint32]bpf.OrchMemberFlags),
+		floating:  make(map[bpf.OrchAddr6]uint32),
 		endpoints: make(map[uint32]bpf.OrchEndpoint, len(plan.Endpoints)),
 		frontends: make(map[bpf.OrchFrontend6Key]bpf.OrchFrontend, len(plan.Frontends)),
 		backends:  make(map[uint32]bpf.OrchBackend, len(have.backends)),
@@ -88,6 +90,9 @@ func wanted(plan api.NetworkPlan, have *state, mtu int) *state {
 	}
 	for _, m := range plan.Members {
 		s.members[be32(m.Addr)] = memberFlags(m, plan.Tunnels)
+	}
+	for _, addr := range plan.Floating {
+		s.floating[addr6(addr)] = 1
 	}
 	for _, e := range plan.Endpoints {
 		v := bpf.OrchEndpoint{Node: be32(e.Node), Netset: s.sets.add(e.Networks)}

@@ -106,7 +106,8 @@ func TestWanted(t *testing.T) {
 	want := &state{
 		node: bpf.OrchNodeConfig{Underlay: be32(node1), Pool: be32(netip.MustParseAddr("10.128.0.0")),
 			PoolMask: be32(netip.MustParseAddr("255.192.0.0")), Mtu: 1500, Generation: 7},
-		members: map[uint32]bpf.OrchMemberFlags{be32(node1): bpf.OrchMemberFlagsMEMBER_KNOWN, be32(node2): bpf.OrchMemberFlagsMEMBER_KNOWN},
+		members:  map[uint32]bpf.OrchMemberFlags{be32(node1): bpf.OrchMemberFlagsMEMBER_KNOWN, be32(node2): bpf.OrchMemberFlagsMEMBER_KNOWN},
+		floating: map[bpf.OrchAddr6]uint32{},
 		endpoints: map[uint32]bpf.OrchEndpoint{
 			be32(task1): {Node: be32(node1), Ifindex: 11, Netset: one, Slot: 1},
 			be32(task2): {Node: be32(node2), Netset: both, Flags: bpf.OrchEndpointFlagsENDPOINT_OUTSIDE},

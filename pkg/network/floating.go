@@ -2,6 +2,7 @@ package network
 
 import (
 	"net/netip"
+	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
 )
@@ -12,6 +13,20 @@ const FloatingKind = "address"
 // IsFloating reports whether an address is one of the cluster's floating addresses.
 func IsFloating(view *api.Snapshot, addr netip.Addr) bool {
 	return view.Records[(&api.Record{Kind: FloatingKind, ID: addr.String()}).Key()] != nil
+}
+
+// floatingAddresses returns the cluster's floating addresses, ascending.
+func floatingAddresses(view *api.Snapshot) (list []netip.Addr) {
+	for _, r := range view.Records {
+		if r.Kind != FloatingKind {
+			continue
+		}
+		if addr, err := netip.ParseAddr(r.ID); err == nil {
+			list = append(list, addr)
+		}
+	}
+	slices.SortFunc(list, netip.Addr.Compare)
+	return list
 }
 
 func hasFloating(view *api.Snapshot) bool {

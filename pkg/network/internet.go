@@ -69,11 +69,8 @@ func clusterRanges(view *api.Snapshot) (own []netip.Prefix) {
 		own = append(own, single(n.Addr))
 		own = append(own, PublicRanges(nil, n.Info.PublicRanges)...) // a worker could report half of the internet
 	}
-	for _, r := range view.Records {
-		if r.Kind == FloatingKind {
-			addr, _ := netip.ParseAddr(r.ID) // an invalid address is not public
-			own = append(own, single(addr))
-		}
+	for _, addr := range floatingAddresses(view) {
+		own = append(own, single(addr))
 	}
 	own = slices.DeleteFunc(own, func(r netip.Prefix) bool { return !r.IsValid() || !isPublic(r.Addr()) })
 	if view.Cluster != nil {

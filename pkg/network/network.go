@@ -39,6 +39,7 @@ func wholePlan(in Input, lists *ListReader) api.NetworkPlan {
 		}
 	}
 	slices.SortStableFunc(plan.Members, func(a, b api.Member) int { return a.Addr.Compare(b.Addr) })
+	plan.Floating = floatingAddresses(view)
 
 	names := networkNumbers(view)
 	for _, t := range located(view) {
