@@ -1,7 +1,5 @@
 /* SPDX-License-Identifier: (GPL-2.0-only OR BSD-2-Clause) */
-/* Packets that belong to a flow but have no ports at the usual place: ICMP errors, and all
- * fragments of a datagram but the first.
- */
+/* ICMP errors. They belong to a flow, but have no ports at the usual place. */
 #ifndef ORCH_FOLLOW_H
 #define ORCH_FOLLOW_H
 
@@ -110,64 +108,6 @@ static __always_inline void read_quoted(struct __sk_buff *skb, const struct node
 {
 	if (p->proto == IPPROTO_ICMP && p->fragment == WHOLE)
 		read_icmp(skb, cfg, p);
-}
-
-static __always_inline void fragment_put(const struct packet *p, const struct fragment6_key *key,
-					 const struct fragment *ports)
-{
-	if (p->v6)
-		bpf_map_update_elem(&fragments6, key, ports, BPF_ANY);
-	else
-		bpf_map_update_elem(&fragments, &key->k, ports, BPF_ANY);
-}
-
-static __always_inline struct fragment *fragment_at(const struct packet *p,
-						    const struct fragment6_key *key)
-{
-	return p->v6 ? bpf_map_lookup_elem(&fragments6, key)
-		     : bpf_map_lookup_elem(&fragments, &key->k);
-}
-
-/* Finds the ports of a fragment. The entry with id 0 has the ports of the last fragmented
- * datagram between the two addresses. A fragment that overtakes its first one uses that
- * entry.
- */
-static __noinline bool find_fragment(struct packet *p)
-{
-	struct fragment6_key key = {
-	    .k = {.saddr = p->saddr, .daddr = p->daddr, .id = p->id, .proto = p->proto},
-	};
-	struct fragment ports = {.sport = p->sport, .dport = p->dport};
-	struct fragment *seen;
-
-	if (p->v6) {
-		key.saddr = p->saddr6;
-		key.daddr = p->daddr6;
-	}
-	if (p->fragment == FIRST_FRAGMENT) {
-		fragment_put(p, &key, &ports);
-		key.k.id = 0;
-		fragment_put(p, &key, &ports);
-		return true;
-	}
-	seen = fragment_at(p, &key);
-	if (!seen) {
-		key.k.id = 0;
-		seen = fragment_at(p, &key);
-	}
-	if (!seen)
-		return false;
-	p->sport = seen->sport;
-	p->dport = seen->dport;
-	return true;
-}
-
-/* Sets the ports of a later fragment. Returns false if neither its first fragment nor one
- * of an earlier datagram was seen.
- */
-static __always_inline bool find_ports(struct packet *p)
-{
-	return p->fragment == WHOLE || find_fragment(p);
 }
 
 #endif

@@ -6,6 +6,7 @@
 #define ORCH_NODE_H
 
 #include "forward.h"
+#include "fragments.h"
 #include "unmark.h"
 
 /* Does a process of the node listen on exactly this loopback address? An example is the
@@ -56,7 +57,7 @@ static __always_inline int from_node_ip(struct __sk_buff *skb, const struct node
 	if (is_for_merge(p)) /* a service may publish the same port */
 		return PASS;
 	read_quoted(skb, cfg, p);
-	if (!find_ports(p))
+	if (!find_ports(skb, p, FROM_CLIENT))
 		return PASS;
 	fe = find_published(skb, cfg, p, false);
 	if (!fe || (is_loopback(p->daddr) && has_listener(skb, p)))

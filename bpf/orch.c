@@ -89,8 +89,8 @@
  *   the task's clients and to its peers on networks that are not encrypted.
  *
  * A fragment follows its first one, which has the ports. If the first one is late, a fragment
- * follows the last fragmented datagram between the same addresses. An ICMP error follows the
- * flow of the packet that it quotes. A packet too big for the overlay is answered with
+ * follows the last fragmented datagram between the same addresses (fragments.h). An ICMP error
+ * follows the flow of the packet that it quotes. A packet too big for the overlay is answered with
  * "fragmentation needed"; a client's datagram that may be fragmented is split in two.
  *
  * Known limits

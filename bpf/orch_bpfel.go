@@ -138,9 +138,12 @@ type OrchFlowKey struct {
 }
 
 type OrchFragment struct {
-	_     structs.HostLayout
-	Sport uint16
-	Dport uint16
+	_        structs.HostLayout
+	Sport    uint16
+	Dport    uint16
+	Seen     uint32
+	State    uint32
+	Receiver uint32
 }
 
 type OrchFragment6Key struct {
@@ -351,6 +354,8 @@ type OrchScratch struct {
 	Call      OrchCallKey
 	Fresh     OrchCall
 	Reference OrchRuleKey
+	Fragment  OrchFragment6Key
+	Flow      OrchFlow6Key
 }
 
 type OrchSeen uint32
@@ -479,7 +484,8 @@ const (
 	OrchVerdictDROP_OVER_LIMIT          OrchVerdict = 40
 	OrchVerdictDROP_NOT_IN_REACH        OrchVerdict = 41
 	OrchVerdictWAITING                  OrchVerdict = 42
-	OrchVerdictVERDICTS                 OrchVerdict = 43
+	OrchVerdictDROP_FRAGMENT_ORDER      OrchVerdict = 43
+	OrchVerdictVERDICTS                 OrchVerdict = 44
 )
 
 // Names of all BPF objects in the ELF.

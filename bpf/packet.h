@@ -291,6 +291,8 @@ struct scratch {
 	struct call_key call;
 	struct call fresh;
 	struct rule_key reference;
+	struct fragment6_key fragment; /* keys for fragments.h */
+	struct flow6_key flow;
 };
 
 struct {

@@ -4,6 +4,7 @@
 #define ORCH_TASK_H
 
 #include "forward.h"
+#include "fragments.h"
 #include "reach.h"
 
 static __always_inline int refuse(struct __sk_buff *skb, const struct packet *p, __u8 code,
@@ -194,7 +195,7 @@ static __always_inline int from_task_ip(struct __sk_buff *skb, const struct node
 	read_quoted(skb, cfg, p);
 	if (p->saddr != p->origin)
 		return drop(skb, DROP_SPOOFED);
-	if (!find_ports(p))
+	if (!find_ports(skb, p, FROM_TASK))
 		return drop(skb, DROP_FRAGMENT);
 	if (session_reply(p, &path))
 		return forward_reply(skb, cfg, p, task, &path);

@@ -256,9 +256,18 @@ struct fragment6_key {
 	struct addr6 daddr;
 };
 
+enum fragment_state {
+	FRAGMENT_LED = 0, /* the first fragment was seen */
+	FRAGMENT_GUESSED, /* the ports are a guess: see fragments.h */
+	FRAGMENT_PASSED,  /* there was no guess, and the kernel got the fragment */
+};
+
 struct fragment {
 	__be16 sport;
 	__be16 dport;
+	__u32 seen; /* ticks: when the entry was made */
+	enum fragment_state state;
+	__be32 receiver; /* the task that a guess has led to; 0: none */
 };
 
 struct counter {

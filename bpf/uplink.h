@@ -4,6 +4,7 @@
 #define ORCH_UPLINK_H
 
 #include "forward.h"
+#include "fragments.h"
 #include "reach.h"
 #include "unmark.h"
 
@@ -62,7 +63,7 @@ static __always_inline int from_overlay(struct __sk_buff *skb, const struct node
 	if (removal != REMOVED || tc_parse(skb, cfg, p) != PARSED)
 		return drop(skb, DROP_MALFORMED);
 	read_quoted(skb, cfg, p);
-	if (!find_ports(p) && h.kind != OVERLAY_DIRECT)
+	if (!find_ports(skb, p, FROM_OVERLAY) && h.kind != OVERLAY_DIRECT)
 		return drop(skb, DROP_FRAGMENT);
 	if (h.kind == OVERLAY_RETURN) {
 		if (!encrypted && cfg->tunnel && on_encrypted_network(p->daddr))
@@ -178,7 +179,7 @@ static __always_inline int from_uplink(struct __sk_buff *skb, const struct node_
 	if (p->multicast)    /* a broadcast must not reach a port that every node has */
 		return PASS;
 	read_quoted(skb, cfg, p);
-	if (!find_ports(p))
+	if (!find_ports(skb, p, FROM_CLIENT))
 		return pass(skb, PASSED_FRAGMENT);
 	if (continue_flow(p, &t))
 		return forward(skb, cfg, p, &t);

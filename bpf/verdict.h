@@ -68,6 +68,9 @@ enum verdict {
 	/* Left unanswered. It is no drop for users, because the client repeats it. */
 	WAITING, /* a SYN, while the service's next task is on its way: see wait.h */
 
+	/* Counted in addition to the verdict of a first fragment: see fragments.h. */
+	DROP_FRAGMENT_ORDER, /* an earlier fragment of the datagram went to another receiver */
+
 	VERDICTS
 };
 

@@ -177,6 +177,7 @@ func TestDataplane(t *testing.T) {
 				{"too big, without offload", testTooBigWithoutOffload},
 				{"ping", testPing},
 				{"fragments", testFragments},
+				{"fragments out of order", testFragmentsOutOfOrder},
 				{"too long, in pieces", testTooLongInPieces},
 				{"segmented datagrams", testSegmentedDatagrams},
 				{"draining", testDraining},

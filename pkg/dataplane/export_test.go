@@ -183,3 +183,11 @@ func (d *Dataplane) ExpireRestraints() error {
 		return true
 	})
 }
+
+// AgeFragments makes the entries of IPv4 fragments a minute older.
+func (d *Dataplane) AgeFragments() error {
+	return edit(d.maps["fragments"], func(_ bpf.OrchFragmentKey, f *bpf.OrchFragment) bool {
+		f.Seen -= 60
+		return true
+	})
+}

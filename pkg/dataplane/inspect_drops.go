@@ -30,6 +30,7 @@ var meanings = map[string]string{
 	"not-here":            "to a task that is not on this node, or not any more",
 	"unsupported":         "from a task: a protocol or IP option that tasks cannot use",
 	"fragment":            "a fragment of a datagram whose first fragment was not seen",
+	"fragment-order":      "a datagram whose fragments came out of order, and so went to different receivers",
 	"collision":           "a flow whose client port collides with others, and no other port was free",
 	"no-route":            "this node has no route to the other node or client",
 	"rewrite":             "the kernel could not resize the packet (out of memory?)",

@@ -76,6 +76,9 @@ func TestFlowsOfTheFirstRelease(t *testing.T) {
 		if c.Map == "sessions6" { // only the map's flags differ
 			want.Added = nil
 		}
+		if c.Map == "fragments" || c.Map == "fragments6" {
+			want.Added = []string{".seen", ".state", ".receiver"}
+		}
 		if c.Map == "endpoints" {
 			want.Added, want.Dropped = []string{".slot"}, []string{".pad"}
 		}
