@@ -20,7 +20,8 @@ enum overlay_kind {
 	 */
 	OVERLAY_RETURN = 2,
 	OVERLAY_DIRECT = 3, /* task to task, unchanged */
-	OVERLAY_PROBE = 4,  /* `orch doctor` tests which sizes arrive */
+	OVERLAY_PROBE = 4,  /* a daemon tests the path: see answer_probe */
+	OVERLAY_ANSWER = 5, /* to a probe, for the daemon's socket at the port */
 };
 
 /* First byte of the inner source MAC if replies may go straight to the client. A node that

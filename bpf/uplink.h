@@ -11,13 +11,16 @@
 /* A tag without a VLAN id has only a priority (IEEE 802.1Q). */
 #define VLAN_ID 0x0fff
 
-/* Answers the probe of another node. The answer is short and goes to the probe's source
- * port, so that the result depends on one direction only. Its source is the node in the
- * probe's inner MAC. So a node can also test whether the network passes packets with
- * another node's address, as direct server return needs.
+/* Answers the probe of another node. The answer is short. Its source is the node in the probe's
+ * inner MAC. So a node can also test whether the network passes packets with another node's
+ * address, as direct server return needs.
+ *
+ * If the probe names a port, the answer travels like a task's reply, and so tests the way back too.
+ * Otherwise it goes to the probe's source port, so that the result depends on one direction only.
+ * Nodes up to version 0.5 always answer there.
  */
 static __noinline int answer_probe(struct __sk_buff *skb, const struct node_config *cfg,
-				   const struct packet *outer, __be32 node)
+				   const struct packet *outer, __be32 node, __be16 port)
 {
 	__be32 from = is_member(node) ? node : cfg->underlay;
 	struct encapsulation *h;
@@ -29,11 +32,30 @@ static __noinline int answer_probe(struct __sk_buff *skb, const struct node_conf
 	h = (void *)(long)skb->data;
 	if ((void *)(h + 1) > (void *)(long)skb->data_end)
 		return drop(skb, DROP_REWRITE);
-	write_encapsulation(h, from, outer->saddr, OVERLAY_PROBE, 0, outer->saddr, PROBE_BYTES, 0,
-			    bpf_htons(ETH_P_IP));
-	h->udp.source = h->udp.dest;
-	h->udp.dest = outer->sport;
+	write_encapsulation(h, from, outer->saddr, port ? OVERLAY_ANSWER : OVERLAY_PROBE, port,
+			    outer->saddr, PROBE_BYTES, bpf_ntohs(port), bpf_htons(ETH_P_IP));
+	if (!port) {
+		h->udp.source = h->udp.dest;
+		h->udp.dest = outer->sport;
+	}
 	return send_out(skb, outer, from, outer->saddr, ANSWERED_PROBE);
+}
+
+/* Gives the answer to a probe to the daemon's socket, as a datagram from the node itself. So the
+ * node's firewall, which does not see the overlay, cannot make a good path seem silent. Not static:
+ * see struct scratch.
+ */
+__noinline int take_answer(struct __sk_buff *skb, __u32 port)
+{
+	struct encapsulation *h = header_at(skb, 0, sizeof(*h));
+
+	if (!h)
+		return drop(skb, DROP_MALFORMED);
+	h->ip.saddr = h->ip.daddr;
+	ip_checksum(&h->ip);
+	h->udp.dest = port;
+	h->udp.check = 0;
+	return to_node(skb);
 }
 
 /* Handles a packet of the overlay. p has the outer packet at first, then the inner one.
@@ -56,7 +78,9 @@ static __always_inline int from_overlay(struct __sk_buff *skb, const struct node
 	if (!read_encapsulation((void *)(long)skb->data, (void *)(long)skb->data_end, &h))
 		return drop(skb, DROP_MALFORMED);
 	if (h.kind == OVERLAY_PROBE && !encrypted)
-		return answer_probe(skb, cfg, p, h.task);
+		return answer_probe(skb, cfg, p, h.task, h.port);
+	if (h.kind == OVERLAY_ANSWER && !encrypted)
+		return take_answer(skb, h.port);
 	removal = remove_outer_headers(skb, h.v6);
 	if (removal == MUST_UNMERGE && !encrypted)
 		return unmerge();

@@ -50,6 +50,8 @@ const (
 	FeatureNoDeps NodeFeature = "no-deps"
 	// FeatureClientWait is Balance.ClientWait, and the wait of new clients for a Successor.
 	FeatureClientWait NodeFeature = "client-wait"
+	// FeaturePathTests: the node answers the probes of paths through the overlay, and echoes by gossip.
+	FeaturePathTests NodeFeature = "path-tests"
 )
 
 // featureNames has the features of this version, with their names in messages.
@@ -80,6 +82,7 @@ var featureNames = map[NodeFeature]string{
 	FeatureLists:         "named lists of addresses",
 	FeatureNoDeps:        "changes that pass dependencies",
 	FeatureClientWait:    "clients that wait for the next task",
+	FeaturePathTests:     "the newer tests of paths",
 }
 
 // WithFeatures returns the info with the features of this version. It also sets the fields that

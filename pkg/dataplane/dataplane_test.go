@@ -159,6 +159,8 @@ func TestDataplane(t *testing.T) {
 				{"repeated SYN", testRepeatedSYN},
 				{"clients wait", testClientsWait},
 				{"a wait ends", testWaitEnds},
+				{"repeated SYN, silent path", testRepeatedSYNLeavesSilentPath},
+				{"path probes", testPathProbes},
 				{"replies", testReplies},
 				{"dsr: replies", withDSR(testReplies)},
 				{"open and reset", testOpenAndReset},

@@ -37,6 +37,7 @@ type fabric struct {
 	cards  bool             // the machine's virtio cards and the switch outside join the nodes
 	stacks map[string]stack // by node: its uplink is a bond or a VLAN device
 	client *space
+	wire   *space // the switch
 	nodes  [3]*node
 }
 
@@ -156,6 +157,7 @@ func (f *fabric) build(mode dataplane.Mode) {
 	fabrics++
 	f.prefix = fmt.Sprintf("dpt-%d-%d", os.Getpid(), fabrics)
 	sw := f.space("sw")
+	f.wire = sw
 	sw.ip("link add br0 type bridge\nlink set br0 up\n")
 	f.client = f.space("client")
 	f.plug(sw, f.client, clientAddr)

@@ -11,10 +11,12 @@ import (
 )
 
 // PathProbe sends small probes to the programs of other nodes, from one socket. The other nodes' kernels answer, so
-// their daemons need not run.
+// their daemons need not run. The answers come through the overlay, and this node's programs pass them to the socket.
+// So a probe needs both directions of the path, as a connection does.
 type PathProbe struct {
 	conn *net.UDPConn
-	port uint16
+	port uint16 // the overlay's
+	own  uint16 // the socket's
 }
 
 // OpenPathProbe opens the socket at a node's address. port is the overlay's.
@@ -26,7 +28,7 @@ func OpenPathProbe(from netip.Addr, port uint16) (*PathProbe, error) {
 	if err := dontFragment(conn); err != nil {
 		return nil, errors.Join(fmt.Errorf("open a socket for probes: %w", err), conn.Close())
 	}
-	return &PathProbe{conn, port}, nil
+	return &PathProbe{conn: conn, port: port, own: conn.LocalAddr().(*net.UDPAddr).AddrPort().Port()}, nil
 }
 
 // Send sends a probe whose answer repeats the number and the time. It returns false if the socket's buffer is full,
@@ -34,6 +36,7 @@ func OpenPathProbe(from netip.Addr, port uint16) (*PathProbe, error) {
 func (p *PathProbe) Send(to netip.Addr, number uint64, at time.Duration) bool {
 	const patience = 10 * time.Millisecond
 	packet := (&prober{name: to, cookie: number}).packet(probeFloor)
+	binary.BigEndian.PutUint16(packet[probePortAt:], p.own)
 	binary.BigEndian.PutUint64(packet[probeHeader+8:], uint64(at))
 	if p.conn.SetWriteDeadline(time.Now().Add(patience)) != nil {
 		return false

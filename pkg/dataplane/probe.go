@@ -20,6 +20,7 @@ import (
 // node that the probe names.
 const (
 	probeKind   = 4
+	probePortAt = 5      // in the VNI: see PathProbe
 	probeHeader = 8 + 14 // VXLAN and the inner Ethernet header
 	probeBytes  = 16     // a cookie, the size, and padding
 	outerHeader = 20 + 8 // IPv4 and UDP

@@ -35,7 +35,7 @@ func takeOverFrom(t *testing.T, commit string) {
 			c.apply(backends...)
 			stop := c.keepConnecting()
 			defer stop()
-			for _, start := range []func(*node){(*node).open, openReleased} {
+			for round, start := range []func(*node){(*node).open, openReleased} {
 				for _, n := range c.nodes {
 					n.must(n.dp.Close)
 					start(n)
@@ -44,6 +44,11 @@ func takeOverFrom(t *testing.T, commit string) {
 					n.apply(c.plan(n, backends...))
 					n.mustHaveOnePinEach()
 					open.mustAnswer(n.name + " has its plan again")
+					if n == c.nodes[0] && round == 0 { // the others still run the release
+						probe, answers := n.pathProbe()
+						probe.Send(c.nodes[1].addr, 1, 0)
+						wantAnswer(t, answers, 1)
+					}
 				}
 			}
 		})

@@ -220,6 +220,21 @@ func testRestraints(t *testing.T, c *cluster) {
 
 // The first backend may still answer. If a repeated SYN went to another one, that would reset the client.
 func testRepeatedSYN(t *testing.T, c *cluster) {
+	if got := c.connectWhile(loadbalancer.Ejected, true); got != "web2" {
+		t.Errorf("the connection that began at web2 gets %q", got)
+	}
+}
+
+// No answer comes over a silent path.
+func testRepeatedSYNLeavesSilentPath(t *testing.T, c *cluster) {
+	if got := c.connectWhile(loadbalancer.Unreachable, false); got != "web1" && got != "web3" {
+		t.Errorf("the connection that began at web2 gets %q", got)
+	}
+}
+
+// connectWhile begins a connection at web2, which cannot answer, and then restrains web2. It returns who answers at last.
+func (c *cluster) connectWhile(state loadbalancer.State, recovers bool) (name string) {
+	t := c.t
 	entry, web := c.nodes[0], c.web[1]
 	defer func() { entry.must(func() error { return entry.dp.Restrain(nil) }) }()
 	c.apply(c.backends(2)...)
@@ -247,12 +262,16 @@ func testRepeatedSYN(t *testing.T, c *cluster) {
 		}
 	}
 	c.apply(c.backends(1, 2, 3)...)
-	stopRenewing := c.restrain(loadbalancer.Ejected, 0)
+	stopRenewing := c.restrain(state, 0)
 	defer stopRenewing()
-	web.ip("route del blackhole 0.0.0.0/1\nroute del blackhole 128.0.0.0/1\n")
-	if got := <-answer; got != "web2" {
-		t.Errorf("the connection that began at web2 gets %q", got)
+	entry.sweep()
+	const repair = "route del blackhole 0.0.0.0/1\nroute del blackhole 128.0.0.0/1\n"
+	if recovers {
+		web.ip(repair)
+	} else {
+		defer web.ip(repair)
 	}
+	return <-answer
 }
 
 // expectListed checks the second task's state and share at the published port.

@@ -26,12 +26,19 @@ func (d *Dataplane) SetSilent(nodes []netip.Addr) {
 	}
 }
 
-// mustMove reports whether a flow is a UDP flow to a draining backend on a silent node, or to a backend behind
-// a silent path. A suspected backend does not drain if no other backend serves, and so keeps its flows.
+// mustMove reports whether a flow's next packet should choose another backend. UDP flows leave a backend behind a
+// silent path, and a draining backend on a silent node. A suspected backend does not drain if no other backend
+// serves, and so keeps its flows.
+//
+// A TCP client that has sent only its SYN also leaves a silent path. No answer comes that way, and the client would
+// repeat the SYN until it gives up.
 func (s *state) mustMove(id flowID, f bpf.OrchFlow) bool {
 	b := s.backends[f.Backend]
-	if id.proto != unix.IPPROTO_UDP || b.Addr != f.Addr {
+	if b.Addr != f.Addr {
 		return false
 	}
-	return s.unreachable[f.Backend] || s.silent[b.Node] && b.Flags&bpf.OrchBackendFlagsBACKEND_DRAINING != 0
+	if id.proto != unix.IPPROTO_UDP {
+		return s.unreachable[f.Backend] && f.Flags&^bpf.OrchSeenSEEN_UNPAID == bpf.OrchSeenSEEN_SYN
+	}
+	return s.unreachable[f.Backend] || (s.silent[b.Node] && b.Flags&bpf.OrchBackendFlagsBACKEND_DRAINING != 0)
 }

@@ -52,6 +52,8 @@ func (s Sources) collectPaths(ch chan<- prometheus.Metric, paths []outlier.Path,
 		}
 		to := known.Nodes[at]
 		ch <- gauge(pathLoss, p.Loss, self, to.Hostname, to.Addr.String())
-		ch <- gauge(pathRoundTrip, p.RoundTrip.Seconds(), self, to.Hostname, to.Addr.String())
+		if p.RoundTrip > 0 { // unknown until the first answer
+			ch <- gauge(pathRoundTrip, p.RoundTrip.Seconds(), self, to.Hostname, to.Addr.String())
+		}
 	}
 }

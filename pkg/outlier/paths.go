@@ -58,8 +58,8 @@ type Path struct {
 
 // Paths decides which nodes to probe, and judges the paths by the answers. Its zero value is ready.
 //
-// A node that has never answered is not judged. A firewall without state may drop only the answers, and all remote
-// replicas would then be avoided for nothing.
+// A node that has never answered is judged only after Expect. An older node answers outside the overlay, so a firewall
+// without state may drop only the answers. All remote replicas would then be avoided for nothing.
 type Paths struct {
 	round   int
 	rested  int // the first round with bursts after a stall
@@ -78,6 +78,7 @@ type peer struct {
 	since     int // round of the last change of state
 	probed    int // round of the last probe
 	heard     bool
+	expected  bool // see Expect
 	roundTrip time.Duration
 
 	unanswered, unansweredSince int // probes since the last answer, and the round of the first
@@ -86,7 +87,8 @@ type peer struct {
 	results   []result // from that round on
 	history   []result // also from before
 
-	lastSilent int // round; 0: never
+	worked     bool // the path has been good or lossy
+	lastSilent int  // round; 0: never
 	flaps      bool
 }
 
@@ -147,6 +149,9 @@ func (p *Paths) follow(nodes []api.NodeID) {
 	}
 }
 
+// Expect says that a node of this round answers through the overlay. Its path is then silent also if it has never answered.
+func (p *Paths) Expect(node api.NodeID) { p.peers[node].expected = true }
+
 // Sent records a probe of this round. Its number must be unique.
 func (p *Paths) Sent(node api.NodeID, number uint64) {
 	n := p.peers[node]
@@ -177,10 +182,10 @@ func (p *Paths) Answered(number uint64, took time.Duration) {
 	n.record(result{sent.round, false})
 }
 
-// List returns the paths to the nodes that have ever answered, by the node's ID.
+// List returns the paths to the nodes that have ever answered, and the silent ones, by the node's ID.
 func (p *Paths) List() (paths []Path) {
 	for _, n := range api.Sorted(p.peers) {
-		if !n.heard {
+		if !n.isKnown() {
 			continue
 		}
 		paths = append(paths, Path{
@@ -190,8 +195,10 @@ func (p *Paths) List() (paths []Path) {
 	return paths
 }
 
+func (n *peer) isKnown() bool { return n.heard || n.state == loadbalancer.PathSilent }
+
 func (n *peer) record(r result) {
-	if n.heard {
+	if n.isKnown() {
 		n.history = append(n.history, r)
 	}
 	if n.answering > 0 && (r.round > n.answering || !r.lost) {
@@ -242,7 +249,7 @@ func (n *peer) judge(round int) {
 	n.flaps = n.flaps && wasSilent
 	next := n.state
 	switch share, seconds := n.loss(); {
-	case !n.heard:
+	case !n.heard && !n.expected:
 	case n.unanswered >= silentProbes && round-n.unansweredSince >= silentAfter:
 		next, n.results, n.answering = loadbalancer.PathSilent, nil, 0
 	case n.state == loadbalancer.PathSilent && (n.answering == 0 || round-n.answering < recovery):
@@ -251,9 +258,10 @@ func (n *peer) judge(round int) {
 	case share < lossyUntil || n.state == loadbalancer.PathSilent:
 		next = loadbalancer.PathGood
 	}
-	if next == loadbalancer.PathSilent {
+	if next == loadbalancer.PathSilent && n.worked { // a node that has just started may be late, which is no flap
 		n.flaps, n.lastSilent = n.flaps || wasSilent && n.state != next, round
 	}
+	n.worked = n.worked || (n.heard && next != loadbalancer.PathSilent)
 	if next != n.state {
 		n.state, n.since = next, round
 	}

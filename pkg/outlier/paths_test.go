@@ -145,6 +145,27 @@ func TestNodeThatNeverAnsweredIsNotJudged(t *testing.T) {
 	}
 }
 
+// The path was already broken when the daemon started. Its late beginning is no flap.
+func TestExpectedNodeThatNeverAnsweredIsSilent(t *testing.T) {
+	n := newNetwork(1, 1)
+	n.loss["n0"] = 1
+	n.run(ProbeRound)
+	n.Expect("n0")
+	n.run(2 * time.Second)
+	if times := n.run(time.Minute)["n0"]; times[loadbalancer.PathSilent] != time.Minute {
+		t.Errorf("the path was %v", times)
+	}
+	for cut := range 2 {
+		n.loss["n0"] = 0
+		n.run(3 * time.Second)
+		if times := n.run(time.Second)["n0"]; times[loadbalancer.PathGood] != time.Second {
+			t.Errorf("after repair %d, the path was %v", cut, times)
+		}
+		n.loss["n0"] = 1
+		n.run(3 * time.Second)
+	}
+}
+
 func TestProbesAreBounded(t *testing.T) {
 	n := newNetwork(1, 100)
 	if n.run(time.Minute); n.most > 10 || len(n.List()) != 100 {

@@ -31,6 +31,7 @@ func TestOutliers(t *testing.T) {
 	c.deploy(t, "flaky", "v1")
 	t.Run("ejections", func(t *testing.T) { testEjections(t, c, box) })
 	t.Run("bad paths", func(t *testing.T) { testBadPaths(t, c, box) })
+	t.Run("one-way path", func(t *testing.T) { testOneWayPath(t, c) })
 	t.Run("full table", func(t *testing.T) { testFullTable(t, c) })
 }
 
@@ -68,13 +69,40 @@ func testEjections(t *testing.T, c *cluster, box *mailbox) {
 	}
 }
 
-func testBadPaths(t *testing.T, c *cluster, box *mailbox) {
-	filter := func(rules string) {
-		script := "add table bridge faults; delete table bridge faults; table bridge faults { chain forward { type filter hook forward priority 0; " + rules + " }; }"
-		if out, err := exec.Command("ip", "netns", "exec", c.NamespaceName("sw"), "nft", script).CombinedOutput(); err != nil {
-			t.Fatalf("nft: %v: %s", err, out)
-		}
+// filterSwitch replaces the rules for the packets between the nodes.
+func (c *cluster) filterSwitch(t *testing.T, rules string) {
+	t.Helper()
+	script := "add table bridge faults; delete table bridge faults; table bridge faults { chain forward { type filter hook forward priority 0; " + rules + " }; }"
+	if out, err := exec.Command("ip", "netns", "exec", c.NamespaceName("sw"), "nft", script).CombinedOutput(); err != nil {
+		t.Fatalf("nft: %v: %s", err, out)
 	}
+}
+
+// Both ends avoid the path without a client's failure as evidence, also after a restart. tests/bench/outliers measures how soon.
+func testOneWayPath(t *testing.T, c *cluster) {
+	ends := map[string]string{"n2": "n3", "n3": "n2"}
+	awaitAvoided := func(from string) {
+		c.awaitMetric(t, from, fmt.Sprintf(`orch_path_loss_ratio{from=%q,to=%q,to_address=%q} 1`, from, ends[from], c.find(ends[from]).Addr))
+		clients := c.startFlakyClients(t, c.addr(from, flakyPort))
+		clients.awaitServed(t, 2)
+		clients.stop()
+	}
+	c.filterSwitch(t, "iifname n3 oifname n2 udp dport 4789 drop;")
+	for from := range ends {
+		awaitAvoided(from)
+	}
+	c.awaitNoProblem(t, api.ProblemReplicaEjected)
+	for from := range ends {
+		mustDo(t, c.StopDaemon(t.Context(), from))
+		mustDo(t, c.Start(t.Context(), from))
+		awaitAvoided(from)
+	}
+	c.filterSwitch(t, "")
+	c.awaitNoProblem(t, api.ProblemPathBroken)
+}
+
+func testBadPaths(t *testing.T, c *cluster, box *mailbox) {
+	filter := func(rules string) { c.filterSwitch(t, rules) }
 	c.awaitMetric(t, "n2", `orch_path_loss_ratio{from="n2",to="n3",`)
 	clients := c.startFlakyClients(t, c.addr("n2", flakyPort))
 	clients.awaitServed(t, 3)

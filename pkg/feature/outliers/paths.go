@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"math/rand/v2"
-	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -71,7 +70,7 @@ func (w *Watch) probeWith(ctx context.Context, probe Probe) {
 		})
 	})
 	var planned *api.Snapshot
-	var nodes map[api.NodeID]netip.Addr
+	var nodes map[api.NodeID]*api.Node
 	for slept := time.Now(); wait.Sleep(ctx, outlier.ProbeRound); slept = time.Now() {
 		if view, _ := w.View(); view != nil && view != planned {
 			planned, nodes = view, nodesWithTasks(view, w.Node)
@@ -86,24 +85,27 @@ func (w *Watch) probeWith(ctx context.Context, probe Probe) {
 func answers(p outlier.Path) bool { return p.State != loadbalancer.PathSilent }
 
 // probe sends one round of probes. Their numbers are random, so that strangers cannot answer them.
-func (p *paths) probe(probe Probe, nodes map[api.NodeID]netip.Addr, opened time.Time, pause time.Duration) {
+func (p *paths) probe(probe Probe, nodes map[api.NodeID]*api.Node, opened time.Time, pause time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, id := range p.Next(slices.Collect(maps.Keys(nodes)), pause) {
+		if nodes[id].Info.Has(api.FeaturePathTests) {
+			p.Expect(id)
+		}
 		number := rand.Uint64()
-		if probe.Send(nodes[id], number, time.Since(opened)) {
+		if probe.Send(nodes[id].Addr, number, time.Since(opened)) {
 			p.Sent(id, number)
 		}
 	}
 }
 
-// nodesWithTasks returns the addresses of the other nodes that run a task. A node that is down is left out: its tasks
+// nodesWithTasks returns the other nodes that run a task. A node that is down is left out: its tasks
 // get no clients anyway, and its path begins without a past when it returns.
-func nodesWithTasks(view *api.Snapshot, self api.NodeID) map[api.NodeID]netip.Addr {
-	nodes := make(map[api.NodeID]netip.Addr)
+func nodesWithTasks(view *api.Snapshot, self api.NodeID) map[api.NodeID]*api.Node {
+	nodes := make(map[api.NodeID]*api.Node)
 	for _, t := range view.Tasks {
 		if n := view.Nodes[t.NodeID]; t.NodeID != self && network.HasAddr(n) && n.State == api.NodeReady && !t.HasEnded() {
-			nodes[n.ID] = n.Addr
+			nodes[n.ID] = n
 		}
 	}
 	return nodes

@@ -27,6 +27,8 @@ var faults = []fault{
 	{name: "a replica answers 500", told: "fail", from: 3 * time.Second, target: "under 1 % at the front door"},
 	{name: "a replica hangs", told: "hang", from: 10 * time.Second, target: "under 2 %"},
 	{name: "the link to a node is broken", rules: "iifname n1 oifname n3 drop; iifname n3 oifname n1 drop;", from: 3 * time.Second, target: "under 1 %"},
+	{name: "VXLAN from a node is dropped", rules: "iifname n3 oifname n1 udp dport 4789 drop;", from: 3 * time.Second, target: "under 1 %"},
+	{name: "VXLAN to a node is dropped", rules: "iifname n1 oifname n3 udp dport 4789 drop;", from: 3 * time.Second, target: "under 1 %"},
 	{
 		name: "a node loses 20 % each way", rules: "iifname n3 numgen random mod 100 < 20 drop; oifname n3 numgen random mod 100 < 20 drop;",
 		from: 10 * time.Second, countsSlow: true, target: "under 2 %",
