@@ -1,7 +1,10 @@
 package outliers
 
 import (
+	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"time"
 
@@ -59,9 +62,9 @@ func (l link) String() string {
 func (l link) ends(n *api.Node) bool { return l.from == n || l.to == n }
 
 // pathProblems blames as few nodes as explain all links. A node with a bad card has bad paths to all others.
-func pathProblems(links []link) (problems []api.Problem) {
+func pathProblems(links []link, proven map[api.NodeID]bool) (problems []api.Problem) {
 	for len(links) > 0 {
-		blamed := mostLinked(links)
+		blamed := mostLinked(links, proven)
 		var own, rest []link
 		for _, l := range links {
 			if l.ends(blamed) {
@@ -75,19 +78,36 @@ func pathProblems(links []link) (problems []api.Problem) {
 	return problems
 }
 
-// mostLinked returns the node at the most links, and of several the first by name.
-func mostLinked(links []link) (most *api.Node) {
+// provenNodes returns the nodes that have a good path.
+func provenNodes(reports []nodeReport) map[api.NodeID]bool {
+	proven := make(map[api.NodeID]bool)
+	for _, r := range reports {
+		for _, p := range r.Paths {
+			if p.State == loadbalancer.PathGood {
+				proven[r.node.ID], proven[p.Node] = true, true
+			}
+		}
+	}
+	return proven
+}
+
+// mostLinked returns the node at the most links. Of several, it prefers one without a good path, and then the first by
+// name. Only nodes with tasks are probed, so a node with a bad card may have just one link.
+func mostLinked(links []link, proven map[api.NodeID]bool) *api.Node {
 	count := make(map[*api.Node]int)
 	for _, l := range links {
 		count[l.from]++
 		count[l.to]++
 	}
-	for n := range count {
-		if most == nil || count[n] > count[most] || count[n] == count[most] && n.Hostname+string(n.ID) < most.Hostname+string(most.ID) {
-			most = n
+	suspicion := func(n *api.Node) int {
+		if proven[n.ID] {
+			return 0
 		}
+		return 1
 	}
-	return most
+	return slices.MinFunc(slices.Collect(maps.Keys(count)), func(a, b *api.Node) int {
+		return cmp.Or(count[b]-count[a], suspicion(b)-suspicion(a), cmp.Compare(a.Hostname, b.Hostname), cmp.Compare(a.ID, b.ID))
+	})
 }
 
 func pathProblem(n *api.Node, links []link) api.Problem {

@@ -161,6 +161,10 @@ func TestProblems(t *testing.T) {
 		"a node has rebooted without a leader": {
 			reports: map[api.NodeID]outlier.Report{"id1": paths(silent("id2", time.Minute)), "id2": {Unplanned: true}},
 		},
+		"a node without tasks loses packets": {
+			reports: map[api.NodeID]outlier.Report{"id1": {}, "id2": paths(outlier.Path{Node: "id1"}), "id3": paths(lossy("id1"))},
+			want:    []string{"path-broken n3: 28% of the probes between n3 and n1 are lost"},
+		},
 		"one node loses packets": {
 			reports: map[api.NodeID]outlier.Report{"id1": paths(lossy("id2")), "id2": paths(lossy("id1"), lossy("id3")), "id3": paths(lossy("id2"))},
 			want:    []string{"path-broken n2: 28% of the probes between n1 and n2 are lost; 28% of the probes between n2 and n3 are lost"},

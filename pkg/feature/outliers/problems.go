@@ -18,7 +18,7 @@ const mostNamed = 3
 // problems returns the bad paths, the full tables, and the services with ejected tasks.
 func (l *ledger) problems(snap *api.Snapshot, _ time.Time) []api.Problem {
 	reports := l.current(snap)
-	return slices.Concat(pathProblems(l.badLinks(snap, reports)), tableProblems(reports), ejectionProblems(ejectedTasks(snap, reports)))
+	return slices.Concat(pathProblems(l.badLinks(snap, reports), provenNodes(reports)), tableProblems(reports), ejectionProblems(ejectedTasks(snap, reports)))
 }
 
 // explain adds what concerns a service, a task or a node.
