@@ -241,6 +241,10 @@ type PeerFacts struct {
 	Overlay        OverlayProbe `json:"overlay"`
 	OverlayError   string       `json:"overlayError,omitempty"`
 	DSR            DSRProbe     `json:"dsr,omitzero"`
+	// RoundTrip is that of a TCP handshake, as the kernel has measured it; 0: unknown.
+	RoundTrip time.Duration `json:"roundTrip,omitempty"`
+	// GossipUDPWaited: the test has waited for a distant answer. Up to version 0.5, either node limits the wait to 100 ms.
+	GossipUDPWaited bool `json:"gossipUDPWaited,omitempty"`
 }
 
 // DSRProbe tests direct server return: does the network deliver a peer's packet whose source is

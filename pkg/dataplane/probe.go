@@ -35,6 +35,11 @@ const (
 // Probe finds the largest overlay packet that reaches a node without fragmentation. to is the node's
 // address and VXLAN port. Probe tries mtu first. Sizes are bytes of the outer IP packet.
 func Probe(ctx context.Context, from netip.Addr, to netip.AddrPort, mtu int) (api.OverlayProbe, error) {
+	return ProbeFar(ctx, from, to, mtu, 0)
+}
+
+// ProbeFar is Probe for a node with a known round trip. Each try waits that much longer.
+func ProbeFar(ctx context.Context, from netip.Addr, to netip.AddrPort, mtu int, roundTrip time.Duration) (api.OverlayProbe, error) {
 	result := api.OverlayProbe{Tried: mtu}
 	conn, err := net.DialUDP("udp4", net.UDPAddrFromAddrPort(netip.AddrPortFrom(from, 0)),
 		net.UDPAddrFromAddrPort(to))
@@ -45,7 +50,7 @@ func Probe(ctx context.Context, from netip.Addr, to netip.AddrPort, mtu int) (ap
 	if err := dontFragment(conn); err != nil {
 		return result, fmt.Errorf("probe %s: %w", to, err)
 	}
-	p := &prober{conn: conn, name: to.Addr(), cookie: uint64(time.Now().UnixNano())}
+	p := &prober{conn: conn, name: to.Addr(), cookie: uint64(time.Now().UnixNano()), roundTrip: roundTrip}
 	arrived := p.round(ctx, slices.Compact([]int{mtu, probeFloor}))
 	switch {
 	case arrived[mtu]:
@@ -136,9 +141,10 @@ func dontFragment(conn *net.UDPConn) error {
 }
 
 type prober struct {
-	conn   *net.UDPConn
-	name   netip.Addr // the node whose address the answer should have
-	cookie uint64
+	conn      *net.UDPConn
+	name      netip.Addr // the node whose address the answer should have
+	cookie    uint64
+	roundTrip time.Duration
 }
 
 // round sends a probe of each size, and returns the sizes that were answered.
@@ -157,7 +163,7 @@ func (p *prober) round(ctx context.Context, sizes []int) map[int]bool {
 
 // collect reads answers until want sizes have arrived or the time is up.
 func (p *prober) collect(arrived map[int]bool, want int) {
-	deadline := time.Now().Add(probeWait)
+	deadline := time.Now().Add(probeWait + p.roundTrip)
 	if err := p.conn.SetReadDeadline(deadline); err != nil {
 		return
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
@@ -69,6 +70,7 @@ const (
 	seeErrors   = onCall + "clients-get-errors"
 	seeEjected  = onCall + "a-replica-is-ejected"
 	seePath     = onCall + "packets-between-two-nodes-are-lost"
+	seeDistance = onCall + "a-node-is-far-away"
 	seeTable    = onCall + "a-table-of-connections-is-full"
 	seeBypassed = onCall + "a-port-is-open-despite-the-firewall"
 	seeOutbound = onCall + "tasks-do-not-reach-the-outside"
@@ -87,11 +89,12 @@ func bad(level Level, do, format string, args ...any) Finding {
 type node struct {
 	api.NodeFacts
 	name       string
-	calm       map[servicePort]bool // see calmPorts
-	alive      map[api.NodeID]bool  // see aliveNodes
-	stateless  map[api.NodeID]bool  // see statelessNodes
-	hasStores  bool                 // the cluster has a store for backups
-	leaderless bool                 // see isLeaderless
+	calm       map[servicePort]bool  // see calmPorts
+	alive      map[api.NodeID]bool   // see aliveNodes
+	stateless  map[api.NodeID]bool   // see statelessNodes
+	hasStores  bool                  // the cluster has a store for backups
+	leaderless bool                  // see isLeaderless
+	roundTrips map[end]time.Duration // to the other nodes
 }
 
 // checks are the checks of each node, in the order of the output. A finding may name another section.
@@ -130,7 +133,7 @@ var checks = []struct {
 }
 
 // Evaluate returns the findings of all checks on all nodes, in the order of the answers. The findings
-// about the whole cluster follow.
+// about distances and about the whole cluster follow.
 func Evaluate(answers *api.Answers[api.NodeFacts]) []Finding {
 	var findings []Finding
 	add := func(node, check, see string, list ...Finding) {
@@ -151,6 +154,7 @@ func Evaluate(answers *api.Answers[api.NodeFacts]) []Finding {
 	calm := calmPorts(answers)
 	alive, stateless := aliveNodes(answers), statelessNodes(answers)
 	leaderless := isLeaderless(answers)
+	trips := measuredRoundTrips(answers)
 	hasStores := slices.ContainsFunc(answers.Nodes, func(a api.Answer[api.NodeFacts]) bool { return a.Answer != nil && a.Answer.HasStores })
 	for _, a := range answers.Nodes {
 		if a.Answer == nil {
@@ -159,12 +163,16 @@ func Evaluate(answers *api.Answers[api.NodeFacts]) []Finding {
 		}
 		hosts, users = append(hosts, a.Answer.HostNames...), append(users, a.Answer.Users...)
 		n := &node{NodeFacts: *a.Answer, name: a.Hostname, calm: calm, alive: alive, stateless: stateless, hasStores: hasStores, leaderless: leaderless}
+		n.roundTrips = trips[end{a.Node, a.Hostname}]
 		// A silent node has a finding of its own. If its API still accepts connections, the network
 		// is fine, and its silent data plane is no further problem.
 		n.Peers = slices.DeleteFunc(slices.Clone(n.Peers), func(p api.PeerFacts) bool { return silent[p.Node] && p.APIError == "" && p.Overlay.Largest == 0 })
 		for _, check := range checks {
 			add(n.name, check.name, check.see, check.look(n)...)
 		}
+	}
+	for _, f := range distances(trips) {
+		add(f.Node, "distance", seeDistance, f)
 	}
 	add(Cluster, "host names", seeHostName, hostNames(hosts)...)
 	add(Cluster, "users", seeAccess, accessFiles(users)...)

@@ -70,6 +70,7 @@ type Members struct {
 	ring    *memberlist.Keyring
 	list    atomic.Pointer[memberlist.Memberlist] // nil until Run listens
 	left    atomic.Bool
+	echoes  sync.Map // the channel of each running Echo, by its token
 
 	transport memberlist.Transport // set by tests; nil: UDP and TCP
 
@@ -159,7 +160,7 @@ func (m *Members) config() *memberlist.Config {
 	c.DeadNodeReclaimTime = time.Second
 	c.Logger = log.New(debugLog{m.cfg.Log}, "", 0)
 	c.Events = events{m}
-	c.Delegate = delegate{&m.hints, &m.role, m.reports}
+	c.Delegate = delegate{&m.hints, &m.role, m.reports, m.takeEcho}
 	return c
 }
 
@@ -287,7 +288,8 @@ func (e events) NotifyLeave(n *memberlist.Node)  { e.note(n.Name, peer{}) }
 type delegate struct {
 	*hints
 	*role
-	reports chan<- []byte
+	reports  chan<- []byte
+	takeEcho func(msg []byte)
 }
 
 // debugLog writes all of memberlist's messages at the debug level. Alive has the important ones.

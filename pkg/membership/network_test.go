@@ -26,7 +26,8 @@ func simulate(t *testing.T, test func(*testing.T, *ring)) {
 // network connects the members of a simulated test. memberlist's MockNetwork would block senders to a dead member.
 type network struct {
 	lastPort   int
-	transports sync.Map // *transport by address
+	transports sync.Map      // *transport by address
+	delay      time.Duration // of each datagram; set before the first member starts
 }
 
 // listen returns the transport of a member. Port 0 selects a free one.
@@ -61,7 +62,12 @@ func (t *transport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 
 func (t *transport) WriteTo(b []byte, addr string) (time.Time, error) {
 	if to, listens := t.network.transports.Load(addr); listens {
-		to.(*transport).packets <- &memberlist.Packet{Buf: bytes.Clone(b), From: t.addr, Timestamp: time.Now()}
+		packet := &memberlist.Packet{Buf: bytes.Clone(b), From: t.addr, Timestamp: time.Now().Add(t.network.delay)}
+		if t.network.delay == 0 {
+			to.(*transport).packets <- packet
+		} else {
+			time.AfterFunc(t.network.delay, func() { to.(*transport).packets <- packet })
+		}
 	}
 	return time.Now(), nil
 }

@@ -46,6 +46,10 @@ func (d delegate) NotifyMsg(msg []byte) {
 		d.deliver(api.TaskID(msg[1:]))
 		return
 	}
+	if isEcho(msg) {
+		d.takeEcho(msg)
+		return
+	}
 	if len(msg) == 0 || msg[0] != reportKind {
 		d.hints.NotifyMsg(msg)
 		return

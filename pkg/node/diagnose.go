@@ -32,6 +32,8 @@ const (
 	// probeTimeout leaves time for the first retransmission of a connection's first packet, after a
 	// second.
 	probeTimeout = 3 * time.Second
+	// briefEcho and longEcho limit the test of gossip by UDP. A node whose daemon runs gets more time, because it may be busy.
+	briefEcho, longEcho = 300 * time.Millisecond, 5 * time.Second
 	// overlayTimeout limits the search for the largest packet that passes.
 	overlayTimeout = 15 * time.Second
 	// engineTimeout distinguishes a hung engine from a busy one.
@@ -216,25 +218,37 @@ func (m *member) tryPeers(ctx context.Context, view *api.Snapshot, mtu int) []ap
 		if as := others[(i+1)%len(others)]; as != n {
 			wg.Go(func() { p.DSR = m.tryDSR(ctx, n.Addr, as) })
 		}
-		wg.Go(func() { p.APIError = tryTCP(ctx, netip.AddrPortFrom(n.Addr, n.APIPort)) })
-		wg.Go(func() { p.GossipTCPError = tryTCP(ctx, netip.AddrPortFrom(n.Addr, n.GossipPort)) })
 		wg.Go(func() {
+			tryTCPPorts(ctx, p)
 			ctx, cancel := context.WithTimeout(ctx, overlayTimeout)
 			defer cancel()
-			overlay, err := dataplane.Probe(ctx, m.self.Addr, m.overlayOf(n.Addr), mtu)
+			overlay, err := dataplane.ProbeFar(ctx, m.self.Addr, m.overlayOf(n.Addr), mtu, p.RoundTrip)
 			p.Overlay, p.OverlayError = overlay, errorText(err)
 		})
 	}
 	wg.Wait()
-	for i := range peers { // last, because the other tests keep all nodes busy
-		p := &peers[i]
-		wg.Go(func() {
-			ping := func() error { return m.gossip.members.Ping(p.Node, netip.AddrPortFrom(p.Addr, p.GossipPort)) }
-			p.GossipUDPError = tryGossip(ctx, ping, p.GossipTCPError == "")
-		})
+	for i, n := range others { // last, because the other tests keep all nodes busy
+		wg.Go(func() { m.tryGossipPort(ctx, &peers[i], n.Info.Has(api.FeaturePathTests)) })
 	}
 	wg.Wait()
 	return peers
+}
+
+// tryGossipPort tests a node's UDP port. An older node answers only pings, which fail over a long distance.
+func (m *member) tryGossipPort(ctx context.Context, p *api.PeerFacts, echoes bool) {
+	addr, daemonRuns := netip.AddrPortFrom(p.Addr, p.GossipPort), p.GossipTCPError == ""
+	if !echoes {
+		p.GossipUDPError = tryGossip(ctx, func() error { return m.gossip.members.Ping(p.Node, addr) }, daemonRuns)
+		return
+	}
+	patience := briefEcho
+	if daemonRuns {
+		patience = longEcho
+	}
+	ctx, cancel := context.WithTimeout(ctx, patience+p.RoundTrip)
+	defer cancel()
+	p.GossipUDPError = errorText(m.gossip.members.Echo(ctx, p.Node, addr))
+	p.GossipUDPWaited = true
 }
 
 func (m *member) overlayOf(node netip.Addr) netip.AddrPort {
@@ -275,13 +289,34 @@ func (m *member) tryChecksum(ctx context.Context, f *api.NodeFacts) api.Checksum
 	return api.ChecksumUnknown
 }
 
-// tryTCP returns the error of a connection attempt, "" after success.
-func tryTCP(ctx context.Context, addr netip.AddrPort) string {
-	conn, err := (&net.Dialer{Timeout: probeTimeout}).DialContext(ctx, "tcp", addr.String())
-	if err == nil {
-		_ = conn.Close()
+// tryTCPPorts tests a node's TCP ports, and keeps the shorter round trip.
+func tryTCPPorts(ctx context.Context, p *api.PeerFacts) {
+	var toAPI, toGossip time.Duration
+	var wg sync.WaitGroup
+	wg.Go(func() { toAPI, p.APIError = tryTCP(ctx, netip.AddrPortFrom(p.Addr, p.APIPort)) })
+	wg.Go(func() { toGossip, p.GossipTCPError = tryTCP(ctx, netip.AddrPortFrom(p.Addr, p.GossipPort)) })
+	wg.Wait()
+	p.RoundTrip = min(cmp.Or(toAPI, toGossip), cmp.Or(toGossip, toAPI))
+}
+
+// tryTCP returns the round trip of a handshake, or the text of its error. The kernels measure the round trip, so a
+// busy daemon does not seem distant. It is 0 if it is unknown.
+func tryTCP(ctx context.Context, addr netip.AddrPort) (roundTrip time.Duration, problem string) {
+	conn, err := (&net.Dialer{Timeout: probeTimeout}).DialTCP(ctx, "tcp", netip.AddrPort{}, addr)
+	if err != nil {
+		return 0, err.Error()
 	}
-	return errorText(err)
+	defer conn.Close()
+	raw, err := conn.SyscallConn()
+	if err != nil {
+		return 0, ""
+	}
+	_ = raw.Control(func(fd uintptr) { // after an error, the round trip is unknown
+		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
+			roundTrip = time.Duration(info.Rtt) * time.Microsecond
+		}
+	})
+	return roundTrip, ""
 }
 
 // tryGossip returns the last error of ping, "" after one success. A ping waits only for a tenth of a

@@ -2,7 +2,11 @@ package node
 
 import (
 	"errors"
+	"net"
+	"net/netip"
 	"testing"
+
+	"github.com/orch-dev/orch/pkg/api"
 )
 
 // A busy node answers several pings too late. That is no closed port.
@@ -29,5 +33,24 @@ func TestTryGossip(t *testing.T) {
 		if got != c.want || pings != c.pings {
 			t.Errorf("%s: %q after %d pings, want %q after %d", c.name, got, pings, c.want, c.pings)
 		}
+	}
+}
+
+func TestTryTCPPorts(t *testing.T) {
+	listen := func() (net.Listener, uint16) {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { l.Close() })
+		return l, netip.MustParseAddrPort(l.Addr().String()).Port()
+	}
+	_, open := listen()
+	l, closed := listen()
+	l.Close()
+	p := &api.PeerFacts{Addr: netip.MustParseAddr("127.0.0.1"), APIPort: closed, GossipPort: open}
+	tryTCPPorts(t.Context(), p)
+	if p.APIError == "" || p.GossipTCPError != "" || p.RoundTrip <= 0 {
+		t.Errorf("want an error for the API, and the round trip of gossip: %+v", p)
 	}
 }
