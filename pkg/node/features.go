@@ -43,7 +43,7 @@ func (m *member) listFeatures() feature.List {
 		mirrors.NewGuards(m.mirrors, m.engine.GuardVolumes),
 		backups.New(backups.Config{
 			Hostname: m.Hostname, Engine: m.engine, Peers: m.peers, View: m.view, Log: m.log.With("part", "backups"),
-			RunDir: m.resticDir(), CacheDir: filepath.Join(m.StateDir, "restic-cache"),
+			RunDir: m.resticDir(), CacheDir: filepath.Join(m.StateDir, "restic-cache"), CopyDir: filepath.Join(m.StateDir, "backup-copies"),
 			MirrorIsMounted: m.mirrors.IsMounted, AwaitMirror: m.mirrors.AwaitMount,
 		}),
 		frontdoor.New(frontdoor.Config{ResolvConf: m.ResolvConf, Stats: m.traffic.stats}),

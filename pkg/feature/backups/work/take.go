@@ -31,6 +31,7 @@ type source struct {
 	repo   *restic.Repo
 	lock   *flock.Flock
 	backup api.VolumeBackup // is filled in step by step
+	copied tree.Baseline    // of its local copy
 }
 
 // takeBackup answers api.CallTakeBackup. Only its last response has backups.

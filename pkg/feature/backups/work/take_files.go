@@ -45,11 +45,14 @@ type moment struct {
 	names   []string
 	// since is the time of the last flush. Later writes show in the files' ctimes.
 	since time.Time
+	// copyFailed: the node cannot make local copies of the volumes.
+	copyFailed bool
 }
 
 // files backs up volumes with the shortest pause:
 //   - none, if nothing changes during the backup;
 //   - the time to clone them, on XFS and btrfs;
+//   - with a mirror, the time to update local copies, if the node has room for them;
 //   - else the time to read the files that changed during a first pass, the draft.
 func (t *taking) files(ctx context.Context, sources []*source) error {
 	m := &moment{taking: t, sources: sources}
@@ -104,12 +107,18 @@ func (m *moment) take(ctx context.Context) error {
 		if done, err := m.fromClones(ctx); done || err != nil {
 			return err
 		}
+		if done, err := m.fromCopies(ctx); done || err != nil {
+			return err
+		}
 	}
 	// The first pass is a draft even for a quiet volume: a torn snapshot with the tags of a backup is hard to remove.
 	if err := m.draft(ctx); err != nil {
 		return err
 	}
 	if done, err := m.withoutPause(ctx); done || err != nil {
+		return err
+	}
+	if done, err := m.fromCopies(ctx); done || err != nil {
 		return err
 	}
 	return m.inPause(ctx)
@@ -215,13 +224,26 @@ func (m *moment) withoutPause(ctx context.Context) (done bool, err error) {
 	return false, err
 }
 
-// paused runs f while the volumes' writers are paused. After an error the volumes may have changed under f.
-func (m *moment) paused(ctx context.Context, f func(ctx context.Context, at time.Time) error) error {
-	var bytes int64
+func (m *moment) diskBytes() (bytes int64) {
 	for _, s := range m.sources {
 		bytes += s.backup.DiskBytes
 	}
-	limit := min(basePause+time.Duration(bytes>>30)*pausePerGiB, maxPause)
+	return bytes
+}
+
+// checkStores fails if a store is down, so that no task is paused in vain.
+func (m *moment) checkStores(ctx context.Context) error {
+	for _, s := range m.sources {
+		if _, err := s.repo.ID(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// paused runs f while the volumes' writers are paused. After an error the volumes may have changed under f.
+func (m *moment) paused(ctx context.Context, f func(ctx context.Context, at time.Time) error) error {
+	limit := min(basePause+time.Duration(m.diskBytes()>>30)*pausePerGiB, maxPause)
 	resume, err := m.Engine.PauseWriters(ctx, m.names, limit) // may wait for another backup's pause, which does not count
 	if api.CodeOf(err) == api.CodeConflict {
 		return disturbed{err}
@@ -254,10 +276,10 @@ func (m *moment) fromClones(ctx context.Context) (done bool, err error) {
 	if slices.ContainsFunc(m.sources, func(s *source) bool { return !tree.CanClone(filepath.Dir(s.dir)) }) {
 		return false, nil
 	}
+	if err := m.checkStores(ctx); err != nil {
+		return false, err
+	}
 	for _, s := range m.sources {
-		if _, err := s.repo.ID(ctx); err != nil { // no pause for a store that is down
-			return false, err
-		}
 		if err := os.Mkdir(s.cloneDir(), 0o700); err != nil {
 			return false, nil // a full disk does not prevent the other way
 		}
@@ -281,14 +303,26 @@ func (m *moment) fromClones(ctx context.Context) (done bool, err error) {
 	} else if err != nil {
 		return false, err
 	}
-	err = m.each(ctx, func(ctx context.Context, s *source) error {
-		// No parent: the inodes and ctimes of a clone say nothing about changes.
-		return m.save(ctx, s, pass{dir: filepath.Join(s.cloneDir(), restic.DataDir), at: at})
+	err = m.saveStill(ctx, at, func(s *source) string { return filepath.Join(s.cloneDir(), restic.DataDir) })
+	return err == nil, err
+}
+
+// saveStill backs up the clones or copies that a pause has made.
+func (m *moment) saveStill(ctx context.Context, at time.Time, dirOf func(*source) string) error {
+	err := m.each(ctx, func(ctx context.Context, s *source) error {
+		// No parent: the inodes and ctimes of a clone or a copy say nothing about changes.
+		return m.save(ctx, s, pass{dir: dirOf(s), at: at})
 	})
 	if err != nil {
 		m.discard(ctx)
 	}
-	return err == nil, err
+	return err
+}
+
+// pauseFailure is the error of a pause that was given up.
+func (m *moment) pauseFailure(why error) error {
+	return api.Errorf(api.CodeConflict, "no backup of %s, and the paused tasks run again: %v. A dump needs no pause: see x-orch.backup.dump",
+		strings.Join(m.names, ", "), why)
 }
 
 // inPause reads the files that changed since the flush while the writers are paused.
@@ -308,8 +342,7 @@ func (m *moment) inPause(ctx context.Context) error {
 	if err != nil {
 		m.discard(ctx)
 		if errors.Is(err, errPauseLimit) || errors.Is(err, restic.ErrUnreachable) {
-			return api.Errorf(api.CodeConflict, "no backup of %s, and the paused tasks run again: %v. A dump needs no pause: see x-orch.backup.dump",
-				strings.Join(m.names, ", "), err)
+			return m.pauseFailure(err)
 		}
 		return err
 	}

@@ -32,6 +32,7 @@ type backupNode struct {
 	running   sync.Mutex // held by the writer for each step, and during a pause
 	pauses    int
 	onPause   func()
+	onResume  func()
 	resumeErr error
 }
 
@@ -74,6 +75,9 @@ func (n *backupNode) PauseWriters(context.Context, []string, time.Duration) (fun
 	}
 	began := time.Now()
 	return func() (time.Duration, error) {
+		if n.onResume != nil {
+			n.onResume()
+		}
 		n.running.Unlock()
 		return time.Since(began), n.resumeErr
 	}, nil

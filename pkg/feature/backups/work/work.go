@@ -25,8 +25,10 @@ type Config struct {
 	AwaitMirror func(ctx context.Context, name string)
 	// RunDir is in memory. It has the files with a store's credentials while restic runs. CacheDir is restic's.
 	RunDir, CacheDir string
-	Log              *slog.Logger
-	Machine          *Machine // nil: this one
+	// CopyDir is on the node's own disk. It has the copies of busy mirrors during their backups. Empty: none are made.
+	CopyDir string
+	Log     *slog.Logger
+	Machine *Machine // nil: this one
 }
 
 // Engine has the volumes and the tasks of a node. Volumes have the names that specs use.
@@ -57,14 +59,17 @@ type Worker struct {
 	claims Claims[string]
 	grants grants
 	sizes  sizes
+
+	copyRoom copyRoom
 }
 
 // New returns a worker.
 func New(cfg Config) *Worker { return &Worker{Config: cfg} }
 
-// Serve adds the worker's procedures, and removes the credentials that an earlier daemon left.
+// Serve adds the worker's procedures, and removes the credentials and copies that an earlier daemon left.
 func (w *Worker) Serve(mux *rpc.Mux) {
 	restic.Sweep(w.RunDir)
+	w.sweepCopies()
 	w.serveOrders(mux)
 	rpc.Serve(mux, CallCheckLoader, w.checkLoader)
 	rpc.Serve(mux, CallExamineScratch, w.machine().Examine)

@@ -1,0 +1,144 @@
+package work
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/restic"
+	"github.com/orch-dev/orch/pkg/tree"
+)
+
+// A mirror cannot clone files. So a busy one is copied to the node's own disk, and restic reads that copy. The copy is
+// made while the tasks run, and they are paused only to bring it up to date.
+
+// copyRoom counts the bytes that running backups may still write to Config.CopyDir.
+type copyRoom struct {
+	mu       sync.Mutex
+	promised int64
+}
+
+// reserve fails unless dir has room for bytes beside those of the other backups.
+func (r *copyRoom) reserve(dir string, bytes int64) (release func(), _ error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err := tree.CheckRoom(dir, r.promised+bytes); err != nil {
+		return nil, err
+	}
+	r.promised += bytes
+	return func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.promised -= bytes
+	}, nil
+}
+
+// sweepCopies removes the copies that an earlier daemon has left. It returns at once.
+func (w *Worker) sweepCopies() {
+	left, _ := os.ReadDir(w.CopyDir) // missing until the first copy
+	go func() {
+		for _, entry := range left {
+			_ = os.RemoveAll(filepath.Join(w.CopyDir, entry.Name())) // the next daemon tries again
+		}
+	}()
+}
+
+// copyIn returns the directory of a volume's copy.
+func (s *source) copyIn(top string) string { return filepath.Join(top, s.Name, restic.DataDir) }
+
+// mayCopy reports whether local copies are worth a try.
+func (m *moment) mayCopy() bool {
+	if m.copyFailed || m.CopyDir == "" || m.MirrorIsMounted == nil {
+		return false
+	}
+	return slices.ContainsFunc(m.names, m.MirrorIsMounted)
+}
+
+// fromCopies backs up local copies of the volumes. It is not done if none is a mirror, or if the node cannot copy them.
+func (m *moment) fromCopies(ctx context.Context) (done bool, err error) {
+	if !m.mayCopy() {
+		return false, nil
+	}
+	if err := m.checkStores(ctx); err != nil {
+		return false, err
+	}
+	top, err := m.makeCopyDir(ctx)
+	if err != nil {
+		return false, m.giveUpCopies(ctx, err)
+	}
+	defer os.RemoveAll(top)
+	if err := m.copyInUse(ctx, top); err != nil {
+		return false, m.giveUpCopies(ctx, err)
+	}
+	var at time.Time
+	var copyErr error
+	err = m.paused(ctx, func(ctx context.Context, now time.Time) error {
+		at = now
+		copyErr = m.each(ctx, func(ctx context.Context, s *source) error {
+			_, err := tree.Update(ctx, s.dir, s.copyIn(top), s.copied, true)
+			return err
+		})
+		return copyErr
+	})
+	switch {
+	case errors.Is(err, errPauseLimit): // an upload would take even longer
+		return false, m.pauseFailure(err)
+	case copyErr != nil && !errors.As(err, new(disturbed)):
+		return false, m.giveUpCopies(ctx, err)
+	case err != nil:
+		return false, err
+	}
+	err = m.saveStill(ctx, at, func(s *source) string { return s.copyIn(top) })
+	return err == nil, err
+}
+
+// makeCopyDir returns a new directory for the copies of this backup.
+func (m *moment) makeCopyDir(ctx context.Context) (string, error) {
+	if err := tree.CheckRsync(ctx); err != nil {
+		return "", err
+	}
+	if err := os.MkdirAll(m.CopyDir, 0o700); err != nil {
+		return "", err
+	}
+	return os.MkdirTemp(m.CopyDir, "")
+}
+
+// copyInUse copies the volumes while their tasks run, if there is room for all of them.
+func (m *moment) copyInUse(ctx context.Context, top string) error {
+	release, err := m.copyRoom.reserve(top, m.diskBytes())
+	if err != nil {
+		return err
+	}
+	defer release() // the file system counts the copies from then on
+	return m.each(ctx, func(ctx context.Context, s *source) error {
+		m.report(api.Progress{Step: "copying " + s.Name})
+		if err := os.MkdirAll(s.copyIn(top), 0o700); err != nil {
+			return err
+		}
+		since, err := tree.Flush(s.dir)
+		if err != nil {
+			return err
+		}
+		s.copied, err = tree.Update(ctx, s.dir, s.copyIn(top), tree.Baseline{}, false)
+		s.copied.Since = since
+		if errors.Is(err, tree.ErrIncomplete) { // files may vanish meanwhile
+			return nil
+		}
+		return err
+	})
+}
+
+// giveUpCopies lets the backup go on without local copies, and warns. It fails only if ctx has ended.
+func (m *moment) giveUpCopies(ctx context.Context, why error) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	m.copyFailed = true
+	m.Log.Warn("backing up a mirror without a local copy, so its tasks are paused for the upload", "volumes", m.names, "error", why)
+	return nil
+}
