@@ -77,6 +77,10 @@ type Status struct {
 	Hangs     bool  `json:",omitempty"` // its own disk finishes no request
 	Comparing bool  `json:",omitempty"`
 	Findings  Findings
+
+	// Held: the unmount has had to wait for other processes. Holders has those that were found. Version 0.5 has neither.
+	Held    bool     `json:",omitempty"`
+	Holders []Holder `json:",omitempty"`
 }
 
 // JoinStatus is the part of a Status that ends with its epoch.
@@ -135,7 +139,8 @@ func (v *Volume) Link(epoch uint64, purpose Purpose, socket *os.File, key []byte
 	return err
 }
 
-// Stop has the primary unmount the volume. The process ends when all data is flushed, or no write finishes any more.
+// Stop has the primary unmount the volume. The process ends when all data is flushed, however long that takes.
+// Processes that still have the volume open 5 s after the flush get I/O errors.
 func (v *Volume) Stop() error {
 	_, err := v.call(request{Stop: true}, nil)
 	return err
@@ -324,7 +329,7 @@ func (v *Volume) Clear(ctx context.Context) error {
 		mounts = append(mounts, cfg.MountPoint)
 	}
 	for _, dir := range mounts {
-		err := unix.Unmount(dir, unix.MNT_DETACH)
+		err := detach(dir)
 		wasNotMounted := errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOENT)
 		if err != nil && !wasNotMounted {
 			return fmt.Errorf("unmount %s: %w", dir, err)

@@ -9,10 +9,12 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/wait"
 )
 
 const (
@@ -34,6 +36,9 @@ type export struct {
 	reads, writes openRequests // flushes count as writes
 	// finished counts the finished writes. flushed is its value when the last finished flush began.
 	finished, flushed atomic.Uint64
+
+	accepting sync.Mutex // held while a write or a flush is passed on; for refuses
+	refuses   bool
 
 	replying sync.Mutex
 	conn     net.Conn
@@ -89,24 +94,45 @@ func (e *export) serve(life context.Context) error {
 		if hasEnded := readErr != nil || req.command == commandDisconnect; hasEnded {
 			return nil
 		}
-		var err error
-		switch req.command {
-		case commandRead:
+		if req.command == commandRead {
 			e.reads.add(1)
 			reads <- req
-		case commandWrite:
-			err = e.write(life, req, in, func() { e.reply(req, 0, nil) })
-		case commandFlush:
-			err = e.flush(req)
-		case commandTrim, commandZero:
-			err = e.zero(life, req)
-		default:
-			err = fmt.Errorf("nbdfuse has sent the unknown command %d", req.command)
-		}
-		if err != nil {
+		} else if err := e.change(life, req, in); err != nil {
 			return err
 		}
 	}
+}
+
+// change passes on or refuses a request that is no read. data has the bytes of a write.
+func (e *export) change(life context.Context, req blockRequest, data io.Reader) error {
+	e.accepting.Lock()
+	defer e.accepting.Unlock()
+	if e.refuses {
+		_, err := io.CopyN(io.Discard, data, req.payload())
+		e.reply(req, unix.EIO, nil)
+		return err
+	}
+	switch req.command {
+	case commandWrite:
+		return e.write(life, req, data, func() { e.reply(req, 0, nil) })
+	case commandFlush:
+		return e.flush(req)
+	case commandTrim, commandZero:
+		return e.zero(life, req)
+	}
+	return fmt.Errorf("nbdfuse has sent the unknown command %d", req.command)
+}
+
+// refuseWrites fails all later writes and flushes, and returns when both legs have finished the earlier ones.
+// So both copies end with the same writes, as after a crash of the file system.
+func (e *export) refuseWrites(ctx context.Context) error {
+	e.accepting.Lock()
+	e.refuses = true
+	e.accepting.Unlock()
+	if !wait.Poll(ctx, time.Millisecond, e.writes.isIdle) {
+		return context.Cause(ctx)
+	}
+	return nil
 }
 
 // reply ignores errors: the end of nbdfuse ends the process anyway.

@@ -13,8 +13,6 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/tree"
 )
@@ -183,7 +181,7 @@ func (v *Volume) Open(ctx context.Context, use func(dir string) error) error {
 	device.Close() // a mount keeps the device
 	if err == nil {
 		err = use(dir)
-		err = errors.Join(err, unix.Unmount(dir, unix.MNT_DETACH))
+		err = errors.Join(err, detach(dir))
 	}
 	return errors.Join(err, awaitUnlocked(ctx, v.image())) // the kernel removes the device in any case
 }

@@ -42,6 +42,9 @@ func (p *primary) mount() (undo func(), _ error) {
 	if err := unix.Unmount(deviceFile, unix.MNT_DETACH); err != nil {
 		return nil, err
 	}
+	if err := os.Remove(deviceFile); err != nil { // this removes the mount's copies in other namespaces
+		return nil, err
+	}
 	if err := mountXFS(p.device, p.MountPoint, p.mountFlags()); err != nil {
 		if isDamage(err) { // no mark covers it, so the next join must compare everything
 			err = errors.Join(err, p.marks.setTokens(p.marks.tokens.givenUp()))

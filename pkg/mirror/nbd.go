@@ -99,6 +99,12 @@ func (o *openRequests) withdraw() {
 	o.count--
 }
 
+func (o *openRequests) isIdle() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.count <= 0
+}
+
 // waited returns for how long the server has owed a reply, and sent none.
 func (o *openRequests) waited() time.Duration {
 	o.mu.Lock()

@@ -13,10 +13,8 @@ import (
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
-// stopPatience limits an unmount. After it, the volume ends as in a power cut.
-const stopPatience = time.Minute
-
-// primary is the process that has the volume mounted. mount.go starts its programs, and join.go links it to a second copy.
+// primary is the process that has the volume mounted. mount.go starts its programs, join.go links it to a second copy,
+// and unmount.go ends it.
 type primary struct {
 	*process
 	life      context.Context
@@ -36,6 +34,7 @@ type primary struct {
 	findings findings
 	joining  sync.Mutex // held by a join for as long as it uses the tokens, or QEMU's job
 	trimming sync.Mutex
+	upkeep   sync.WaitGroup // the goroutines that look at the mount point until the unmount begins
 
 	// process.mu guards these.
 	endJoin    context.CancelCauseFunc // nil: the epoch has no join
@@ -53,8 +52,8 @@ func newPrimary(ctx, life context.Context, base *process) *primary {
 	return p
 }
 
-// run serves the volume until it is stopped, or fails.
-func (p *primary) run() error {
+// run serves the volume until it is stopped, or fails. signalled ends with the stop signal.
+func (p *primary) run(signalled context.Context) error {
 	if err := p.serve(p.handle); err != nil {
 		return err
 	}
@@ -64,9 +63,9 @@ func (p *primary) run() error {
 	}
 	p.lockMemory()
 	p.useDevice()
-	go p.watch(p.mounted)
+	p.upkeep.Go(func() { p.watch(p.mounted) })
 	if p.SelfFlush {
-		go p.flushOften(p.mounted)
+		p.upkeep.Go(func() { p.flushOften(p.mounted) })
 	}
 	for p.mounted.Err() == nil {
 		select {
@@ -79,7 +78,13 @@ func (p *primary) run() error {
 		undo()
 		return context.Cause(p.life)
 	}
-	return p.unmount(undo)
+	ctx, giveUp := context.WithCancel(p.life)
+	defer giveUp()
+	context.AfterFunc(signalled, func() {
+		wait.Sleep(ctx, stopPatience)
+		giveUp()
+	})
+	return p.unmount(ctx, undo)
 }
 
 // check mounts the volume and unmounts it again, which also replays the log of its file system.
@@ -89,7 +94,9 @@ func (p *primary) check() error {
 		return fault{err}
 	}
 	p.stop()
-	if err := p.unmount(undo); err != nil || p.Check != CheckMarked {
+	ctx, cancel := context.WithTimeout(p.life, stopPatience)
+	defer cancel()
+	if err := p.unmount(ctx, undo); err != nil || p.Check != CheckMarked {
 		return err
 	}
 	return p.readMarked() // the mount has added marks
@@ -108,42 +115,6 @@ func (p *primary) readMarked() error {
 		}
 	}
 	return nil
-}
-
-// unmount returns when the data is flushed and a current second copy needs no resync, or after stopPatience.
-func (p *primary) unmount(undo func()) error {
-	ctx, cancel := context.WithTimeout(p.life, stopPatience)
-	defer cancel()
-	p.fuse.mayEnd.Store(true)
-	go func() {
-		p.flush() // another mount namespace may keep the file system until the end
-		undo()
-		_ = unix.Unmount(p.MountPoint, unix.MNT_DETACH)
-	}()
-	select {
-	case <-p.fuse.ended: // the file system is flushed, and no container has it any more
-		close(p.unmounted)
-		wait.Poll(ctx, quickly, p.hasSettled)
-	case <-ctx.Done():
-	}
-	if err := context.Cause(p.life); errors.As(err, new(fault)) {
-		return err
-	}
-	return nil
-}
-
-// hasSettled reports whether no join is left that will clear the marks.
-func (p *primary) hasSettled() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.current == nil {
-		return true
-	}
-	if !p.joining.TryLock() {
-		return false
-	}
-	p.joining.Unlock()
-	return true
 }
 
 // setState needs p.mu.

@@ -102,7 +102,7 @@ func (p *process) work(ctx, life context.Context) error {
 	case p.Check != "":
 		return newPrimary(ctx, life, p).check()
 	}
-	return newPrimary(ctx, life, p).run()
+	return newPrimary(ctx, life, p).run(ctx)
 }
 
 // sealPatience limits the process's end on a disk that hangs.

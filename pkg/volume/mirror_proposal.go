@@ -16,7 +16,7 @@ type Proposal struct {
 	Epoch uint64
 
 	Mounted api.MirrorSpec `json:",omitzero"`  // with Mount
-	Why     string         `json:",omitempty"` // with Fail; with GoAlone, if the second copy has failed; with End, if the copy is lost
+	Why     string         `json:",omitempty"` // with Fail; with GoAlone, if the second copy has failed; with End, if the copy is lost; with Release, the volume's holders
 	Copy    api.MirrorCopy `json:",omitzero"`  // with ShowCopy and Rejoin
 	Status  MirrorStatus   `json:",omitzero"`  // with Report
 	// Plain is the generation in the stamp of the plain volume from which the first copy was made; zero if that had no

@@ -197,9 +197,16 @@ func (m *mirrored) testDrainAndMove(t *testing.T) {
 		strings.Contains(plan, "will be down") || strings.Contains(plan, "an empty one") || strings.Contains(plan, "stays") {
 		t.Errorf("the plan does not move the task to %s:\n%s", second, plan)
 	}
+	held, err := os.Open(m.path(t, primary, firstVolume))
+	mustDo(t, err)
+	defer held.Close()
 	m.run(t, "n1", "node", "drain", primary)
 	m.goesOn(t, before)
 	m.awaitSides(t, second, primary)
+	m.explains(t, fmt.Sprintf("(process %d)", os.Getpid()))
+	if _, err := held.Stat(); !errors.Is(err, unix.EIO) {
+		t.Errorf("the directory that was held open gives %v, want an I/O error", err)
+	}
 	m.run(t, "n1", "node", "activate", primary)
 
 	third := m.names(primary, second)[0]
@@ -235,6 +242,9 @@ func (m *mirrored) testRestore(t *testing.T) {
 	note := filepath.Join(m.path(t, primary, secondVolume), "note")
 	mustDo(t, os.WriteFile(note, []byte("backed up"), 0o644))
 	m.run(t, "n1", "volume", "backup", secondVolume)
+	if left, err := os.ReadDir(filepath.Join(m.images(primary), "..", "backup-copies")); err != nil || len(left) > 0 {
+		t.Errorf("the backup of the busy mirror has made no local copy, or has left %v: %v", left, err)
+	}
 	mustDo(t, os.WriteFile(note, []byte("replaced"), 0o644))
 	m.run(t, "n1", "volume", "restore", "--yes", secondVolume)
 	primary, _ = m.sides(t)

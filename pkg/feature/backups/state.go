@@ -58,7 +58,7 @@ func essenceOf(snap *api.Snapshot) essence {
 	for key, r := range snap.Records {
 		switch r.Kind {
 		case statusRecords.Name, transferRecords.Name, api.BlockKind, volume.StatusRecords.Name, volume.HealthRecords.Name,
-			"mirror failover", "mirror wait", "mirror shutdown", "mirror image fault", "notification timers", "calls":
+			"mirror failover", "mirror held open", "mirror wait", "mirror shutdown", "mirror image fault", "notification timers", "calls":
 		case api.Mirrors.Name: // after a restore, the copies themselves say which is the newest
 			if m, err := api.Mirrors.Get(snap, r.ID); err == nil {
 				versions[fmt.Sprint(key, m.ID, m.Made, m.MirrorSpec)] = 0

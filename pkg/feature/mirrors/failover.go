@@ -82,6 +82,8 @@ type failover struct {
 	From   string          `json:"from"`            // hostname
 	To     string          `json:"to"`              // hostname
 	At     time.Time       `json:"at"`
+
+	heldBy string // from heldOpenRecords
 }
 
 // failoverRecords has the last promotions by the names of their volumes.
@@ -96,11 +98,17 @@ func newFailover(m *api.Mirror, reason promotionReason, now time.Time) *failover
 	return f
 }
 
-// planFailovers stores new failovers, and deletes those of mirrors that have ended. Both maps are by volume.
+// planFailovers stores new failovers, and deletes the failovers and holders of mirrors that have ended.
+// Both maps are by volume.
 func planFailovers(snap *api.Snapshot, mirrors map[string]*api.Mirror, added map[string]*failover) (changes []api.Change) {
 	for _, name := range api.SortedKeys(failoverRecords.Encoded(snap)) {
 		if mirrors[name] == nil {
 			changes = append(changes, failoverRecords.Delete(snap, name)...)
+		}
+	}
+	for _, name := range api.SortedKeys(heldOpenRecords.Encoded(snap)) {
+		if mirrors[name] == nil {
+			changes = append(changes, heldOpenRecords.Delete(snap, name)...)
 		}
 	}
 	for _, name := range api.SortedKeys(added) {
@@ -117,17 +125,22 @@ func lastFailover(snap *api.Snapshot, m *api.Mirror) *failover {
 	if f == nil || f.Mirror != m.ID || f.To != m.Primary.Hostname {
 		return nil
 	}
+	f.heldBy = heldBy(snap, m, f.From)
 	return f
 }
 
 // describe returns the line of `orch why`.
 func (f *failover) describe(name string, now time.Time) string {
-	verb := "switched"
+	verb, delay := "switched", ""
 	switch f.Reason {
 	case reasonRemoved, reasonDown, reasonFailed, reasonOutdated:
 		verb = "failed over"
+	default:
+		if f.heldBy != "" {
+			delay = ". The switch waited, because the volume was held open on " + f.From + " by " + f.heldBy
+		}
 	}
-	return fmt.Sprintf("volume %s %s from %s to %s %s ago: %s", name, verb, f.From, f.To, overview.Duration(now.Sub(f.At)), f.cause())
+	return fmt.Sprintf("volume %s %s from %s to %s %s ago: %s%s", name, verb, f.From, f.To, overview.Duration(now.Sub(f.At)), f.cause(), delay)
 }
 
 // cause returns the reason as a sentence.

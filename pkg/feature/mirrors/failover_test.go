@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/mirror"
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
@@ -53,4 +54,25 @@ func TestJoiningCopyDoesNotReplaceAFailedPrimary(t *testing.T) {
 	w.does("data", "a", volume.GoAlone)
 	w.propose("data", "a", volume.Proposal{Kind: volume.Fail, Why: "no disk"})
 	w.has("data", "a>b next:b mount")
+}
+
+func TestWhyNamesTheHoldersOfASwitch(t *testing.T) {
+	w := newWorld(t, "data")
+	w.set(drained, "a")
+	w.stopTask()
+	w.lead()
+	holders := []mirror.Holder{{PID: 7, Program: "bash"}, {PID: 9, Program: "nginx", ByMount: true}}
+	w.propose("data", "a", volume.Proposal{Kind: volume.Release, Why: nameHolders(holders)})
+	why := &api.Why{ID: "db"}
+	explain(w.snap, w.now.Add(5*time.Minute), why)
+	const want = "volume data switched from a to b 5m ago: node a was drained. The switch waited, because the volume was held open on a " +
+		`by "bash" (process 7) and a mount in the namespace of "nginx" (process 9)`
+	if len(why.Reasons) != 2 || why.Reasons[1] != want {
+		t.Errorf("the reasons are %q, want %q", why.Reasons, want)
+	}
+	w.commit(api.Mirrors.Delete(w.snap, "data"), nil)
+	w.lead()
+	if left := heldOpenRecords.Encoded(w.snap); len(left) > 0 {
+		t.Errorf("the state still has %v", left)
+	}
 }

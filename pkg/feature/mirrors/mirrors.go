@@ -4,6 +4,7 @@
 //	deploy.go, preflight.go   a deploy asks for a mirror; offer.go finds one that a deploy could ask for
 //	plan.go, group.go         the leader's planner; placement.go chooses the nodes
 //	failover.go               why a second copy takes over
+//	held_open.go              the processes for which a switch has waited
 //	waits.go                  how long a drained or absent node keeps its copy
 //	keeper.go                 each node follows the records, as primary.go or second.go
 //	peer.go                   the primary's requests to the second copy's node

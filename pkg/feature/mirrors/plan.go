@@ -268,5 +268,8 @@ func Judge(snap *api.Snapshot, p *volume.Proposal, now time.Time) (volume.Verdic
 		return volume.Verdict{}, nil, err
 	}
 	verdict.Mirror, err = api.Mirrors.Get(snap.With(changes), p.Volume)
+	if err == nil && verdict.Refusal == "" && p.Kind == volume.Release {
+		changes = append(changes, planHeldOpen(snap, verdict.Mirror, p)...)
+	}
 	return verdict, changes, err
 }

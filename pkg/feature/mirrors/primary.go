@@ -23,6 +23,7 @@ type primaryState struct {
 	ended         uint64 // the epoch whose order to end is carried out, but not yet reported
 	invited       uint64 // the epoch of the last invitation
 	refused       string // why the second copy is of no use
+	heldBy        string // the processes for which the last unmount has waited
 	joins         int    // since the last one that has lasted
 	lastJoin      time.Time
 	spoiled       bool // the last join has failed because the primary could not read its own copy
@@ -78,9 +79,22 @@ func (c *localCopy) stepAsPrimary(ctx context.Context, m *api.Mirror, note api.M
 	case status.State == mirror.Broken, status.Epoch != m.Epoch, c.primary.refused != "":
 		return c.goAlone(ctx, m, status)
 	case status.Stopping:
-		return nil
+		return c.whileUnmounting(ctx, m, status)
 	}
 	return c.whileMounted(ctx, m, status, loops)
+}
+
+// whileUnmounting tells users what the unmount waits for. Its flush has no time limit.
+func (c *localCopy) whileUnmounting(ctx context.Context, m *api.Mirror, process mirror.Status) error {
+	c.noteHolders(process)
+	old := volume.StatusOf(c.View(), m)
+	next := old
+	next.Obstacle, next.Hangs = "", process.Hangs
+	if !c.isNews(m, old, next) {
+		return nil
+	}
+	_, err := c.propose(ctx, m, volume.Proposal{Kind: volume.Report, Status: next})
+	return err
 }
 
 // secondMayTakeOver reports whether the second copy is current, and its node seems able to mount it.
@@ -156,7 +170,7 @@ func (c *localCopy) withoutProcess(ctx context.Context, m *api.Mirror, note api.
 	case api.MirrorWait: // the transfer may bring other files
 		return c.Remove()
 	case api.MirrorLeave:
-		_, err := c.propose(ctx, m, volume.Proposal{Kind: volume.Release})
+		_, err := c.propose(ctx, m, volume.Proposal{Kind: volume.Release, Why: c.primary.heldBy})
 		return err
 	case api.MirrorUnfold, api.MirrorDelete:
 		return c.end(ctx, m, note)
@@ -253,6 +267,7 @@ func (c *localCopy) depthOfCheck(m *api.Mirror) mirror.Check {
 
 // startPrimary gives the image its size, and starts the process that mounts it above the directory content.
 func (c *localCopy) startPrimary(ctx context.Context, m *api.Mirror, content string) error {
+	c.primary.heldBy = ""
 	c.keepReserved()
 	c.enlarge(ctx, m)
 	if err := c.setAside(ctx, content); err != nil {

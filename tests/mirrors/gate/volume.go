@@ -107,7 +107,7 @@ func (v *volume) startWriters(ctx context.Context, kinds ...string) error {
 
 // stop stops the writers, unmounts the volume, and ends the processes of both copies.
 func (v *volume) stop(ctx context.Context) error {
-	// An unmount has only a minute, which may be too short for the dirty pages of an emulated machine.
+	// The dirty pages of an emulated machine may take minutes, so they go before the unmount.
 	if err := v.primary.do(ctx, "systemctl stop %s-writers; sync -f %s", v.name, wire.MountPoint(v.name)); err != nil {
 		return err
 	}
