@@ -97,6 +97,17 @@ groups:
           max by (job, host) (orch_http_certificate_life_seconds and on (job, instance) orch:newest_manager)
           or orch:http_certificate_life_seconds and on (job) orch:no_leader
 
+      # Reboots that go as planned raise no alert. If no manager reports, the last word counts for five minutes.
+      - record: orch:node_rebooting
+        expr: |
+          max by (job, node, id, role) (label_replace(
+            orch_node_rebooting and on (job, instance) orch:newest_manager
+              or last_over_time(orch_node_rebooting[5m]) unless on (job) orch:newest_manager,
+            "node", "$1", "hostname", "(.*)"
+          ))
+      - record: orch:service_awaits_reboot
+        expr: max by (job, stack, service) (orch_service_awaits_reboot and on (job, instance) orch:newest_manager) == 1
+
       # Managers and nodes. With last_over_time, an alert about one node outlasts the restart of its daemon.
       - alert: OrchNoTargets
         expr: absent(up{job=~"orch.*"})
@@ -107,7 +118,9 @@ groups:
           description: 'No node answers at /targets, or the name of the job does not start with "orch".'
           runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#there-is-no-leader
       - alert: OrchNoLeader
-        expr: orch:no_leader
+        # No alert while the managers that do not reboot are too few for a quorum.
+        expr: |
+          orch:no_leader unless on (job) avg by (job) (orch:node_rebooting{role="manager"}) >= 0.5
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -117,7 +130,7 @@ groups:
       - alert: OrchQuorumAtRisk
         expr: |
           sum by (job) (orch:node_up{role="manager"}) == floor(count by (job) (orch:node_up{role="manager"}) / 2) + 1
-          and on (job) orch:node_up{role="manager"} == 0
+          and on (job) (orch:node_up{role="manager"} == 0 unless on (job, id) orch:node_rebooting == 1)
           and on (job) orch:newest_manager
         for: 5m
         labels: {severity: critical}
@@ -126,7 +139,7 @@ groups:
           description: 'Only {{ $value }} managers are up. Bring the lost ones back, or replace them.'
           runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#replace-a-manager
       - alert: OrchNodeDown
-        expr: max by (job, node) (orch:node_up == 0)
+        expr: max by (job, node) (orch:node_up == 0 unless on (job, id) orch:node_rebooting == 1)
         for: 2m
         labels: {severity: warning}
         annotations:
@@ -138,6 +151,7 @@ groups:
           up{job=~"orch.*"} == 0
           and on (job, node) min by (job, node) (orch:node_up) == 1
           and on (job) orch:newest_manager
+          unless on (job, node) orch:node_rebooting == 1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -226,7 +240,7 @@ groups:
 
       # Services
       - alert: OrchCrashLoop
-        expr: orch:service_crash_loops > 0
+        expr: orch:service_crash_loops > 0 unless orch:service_awaits_reboot
         for: 3m
         labels: {severity: critical}
         annotations:
@@ -237,6 +251,7 @@ groups:
         expr: |
           orch:service_wanted_tasks > 0 and orch:service_running_tasks == 0
           unless orch:service_crash_loops > 0
+          unless orch:service_awaits_reboot
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -247,6 +262,7 @@ groups:
         expr: |
           orch:service_wanted_tasks - (orch:service_running_tasks > 0) > 0
           unless orch:service_crash_loops > 0
+          unless orch:service_awaits_reboot
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -268,6 +284,7 @@ groups:
           sum by (job) (
             rate(orch_verdicts_total{verdict="passed-no-backend"}[5m]) or rate(orch_drops_total{reason="no-backend"}[5m])
           ) > 0.1
+          unless on (job) (orch:service_awaits_reboot and orch:service_running_tasks == 0)
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -300,6 +317,7 @@ groups:
           sum by (job, service) (rate(orch_http_requests_total{class="5xx", service!=""}[5m])) > 0.1
           and sum by (job, service) (rate(orch_http_requests_total{class="5xx"}[5m]))
             / sum by (job, service) (rate(orch_http_requests_total[5m])) > 0.05
+          unless on (job, service) orch:service_awaits_reboot
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -307,7 +325,7 @@ groups:
           description: 'Run `orch http ls` and `orch service logs {{ $labels.service }}`.'
           runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#clients-get-errors
       - alert: OrchReplicaEjected
-        expr: max by (job, service) (orch_ejected_tasks) > 0
+        expr: max by (job, service) (orch_ejected_tasks) > 0 unless on (job, service) orch:service_awaits_reboot
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -113,6 +113,8 @@ type NodeEntry struct {
 	SeenAgo time.Duration `json:"seenAgo"`         // since the last sign of life
 	// Behind: the node reports, but does not apply changes, and the leader has stopped waiting for it.
 	Behind bool `json:"behind,omitempty"`
+	// Rebooting: the machine is drained for its reboot, shuts down or is off, and that goes as planned.
+	Rebooting bool `json:"rebooting,omitempty"`
 }
 
 // DeployRequest creates or updates a stack.
@@ -270,6 +272,8 @@ type ServiceStatus struct {
 	BlockedBy []string `json:"blockedBy,omitempty"`
 	// AwaitsMigration is set with BlockedBy if --no-deps would not free the change.
 	AwaitsMigration bool `json:"awaitsMigration,omitempty"`
+	// Reboot is set only in a ServiceList.
+	Reboot RebootEffects `json:"reboot,omitzero"`
 }
 
 // StackList is the list of all stacks.

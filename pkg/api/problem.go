@@ -10,6 +10,8 @@ type Problem struct {
 	Do   string      `json:"do"` // the advice, with its command
 	// FailsClients: the service does not serve, although its tasks run.
 	FailsClients bool `json:"failsClients,omitempty"`
+	// Planned: the problem follows from a reboot that goes as planned, and needs nobody.
+	Planned bool `json:"planned,omitempty"`
 }
 
 // ProblemCode identifies a problem apart from its words. Codes never change: users' scripts read them, and

@@ -53,3 +53,11 @@ type RebootRequest struct {
 type RebootProgress struct {
 	Waiting string `json:"waiting,omitempty"` // why the step is not done, as a sentence; empty: it is done
 }
+
+// RebootEffects says what the reboots that go as planned do to a service.
+type RebootEffects struct {
+	// Displaced: a reboot stops or replaces some tasks of the service, and no other task is missing.
+	Displaced bool `json:"displaced,omitempty"`
+	// LacksDependency: a service of its depends_on is down for a reboot, or has just returned.
+	LacksDependency bool `json:"lacksDependency,omitempty"`
+}

@@ -23,12 +23,14 @@ var (
 	problems     = describe("problems", "Problems that orch top shows, except full disks.", "code")
 
 	// The label "node" belongs to the target. Nodes can share a hostname.
-	nodeUp   = describe("node_up", "1 if the node is ready, 0 if it is down.", "hostname", "id", "role")
-	engineUp = describe("engine_up", "0 if the Docker Engine of a ready node has not answered for 30 s, else 1.", "hostname", "id")
+	nodeUp        = describe("node_up", "1 if the node is ready, 0 if it is down.", "hostname", "id", "role")
+	nodeRebooting = describe("node_rebooting", "1 if the node is drained for its reboot, shuts down or is off, and that goes as planned.", "hostname", "id", "role")
+	engineUp      = describe("engine_up", "0 if the Docker Engine of a ready node has not answered for 30 s, else 1.", "hostname", "id")
 
 	wantedTasks  = describe("service_wanted_tasks", "Tasks of the service that should run now. Completed tasks count only if the service has a port or a route. Workers between two runs do not count.", "service", "stack")
 	runningTasks = describe("service_running_tasks", "Tasks of the service that run, and are healthy if there is a health check.", "service", "stack")
 	crashLoops   = describe("service_crash_loops", "Replicas of the service that are in a crash loop.", "service", "stack")
+	awaitsReboot = describe("service_awaits_reboot", "1 if a reboot that goes as planned concerns the service, and explains all that is wrong with it.", "service", "stack")
 	updatePaused = describe("service_update_paused", "1 if an update or a rollback of the service is paused.", "service", "stack")
 
 	authorityExpiry = describe("ca_certificate_expiry_timestamp_seconds", "When the certificate of the CA that signs for nodes expires.")
@@ -62,6 +64,7 @@ func (s Sources) collectCluster(ch chan<- prometheus.Metric) {
 	collectHosts(ch, manager.Routes(), snap)
 	for _, n := range cluster.Nodes {
 		ch <- flag(nodeUp, n.State == api.NodeReady, n.Hostname, string(n.ID), string(n.Role))
+		ch <- flag(nodeRebooting, n.Rebooting, n.Hostname, string(n.ID), string(n.Role))
 		if n.State == api.NodeReady {
 			ch <- flag(engineUp, !n.Info.EngineSilent, n.Hostname, string(n.ID))
 		}
@@ -105,6 +108,7 @@ func collectServices(ch chan<- prometheus.Metric, cluster *observed) {
 			ch <- gauge(runningTasks, float64(s.Status.Running), labels...)
 		}
 		ch <- gauge(crashLoops, float64(s.Status.CrashLoops), labels...)
+		ch <- flag(awaitsReboot, overview.Judge(s, cluster.Cluster).Planned, labels...)
 		ch <- flag(updatePaused, s.Update.Paused(), labels...)
 	}
 }

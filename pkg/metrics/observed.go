@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/reboot"
 )
 
 // Without a leader, nobody updates the stored state. A manager then asks the nodes what runs, as `orch top` does.
@@ -25,8 +27,10 @@ func observe(ctx context.Context, manager Manager, snap *api.Snapshot, hasLeader
 		return nil, fmt.Errorf("list services: %w", err)
 	}
 	stored := &overview.Cluster{Services: list.Services, Found: list.Problems}
+	planned := reboot.PlannedAt(snap, time.Now())
 	for _, n := range snap.Nodes {
-		stored.Nodes = append(stored.Nodes, api.NodeEntry{Node: *n, Leader: hasLeader}) // it does not matter which node leads
+		// It does not matter which node leads.
+		stored.Nodes = append(stored.Nodes, api.NodeEntry{Node: *n, Leader: hasLeader, Voter: n.Role == api.RoleManager, Rebooting: planned.Reboots(n.ID)})
 	}
 	if hasLeader && !manager.HasStrangers() {
 		return &observed{Cluster: stored, snap: snap}, nil

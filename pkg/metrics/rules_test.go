@@ -91,6 +91,7 @@ func healthy() samples {
 	s.on(managers, "orch_service_running_tasks", web, "3")
 	s.on(managers, "orch_service_crash_loops", web, "0")
 	s.on(managers, "orch_service_update_paused", web, "0")
+	s.on(managers, "orch_service_awaits_reboot", web, "0")
 	s.on(managers, "orch_ca_certificate_expiry_timestamp_seconds", "", fmt.Sprint(31*day))
 	s.on(managers, "orch_http_certificate_expiry_timestamp_seconds", host, fmt.Sprint(29*day))
 	s.on(managers, "orch_http_certificate_life_seconds", host, fmt.Sprint(90*day))
@@ -124,6 +125,23 @@ var faults = []fault{
 		s.unreachable("n1")
 		s.on("n2 n3", "orch_node_up", nodeLabels("n1", "manager"), "1x10 0x50")
 	}},
+	{name: "a manager reboots with the only task of a service", change: func(s samples) {
+		rebooting(s, "n3", "0x44 1x15")
+		s.on("n1 n2", "orch_service_running_tasks", web, "3x44 0x15")
+		s.on("n1 n2", "orch_service_awaits_reboot", web, "0x44 1x15")
+		s.on("n1", "orch_verdicts_total", `verdict="passed-no-backend"`, "0x44 0+60x15")
+		s.on("n1 n2", "orch_http_requests_total", `service="blog_web",class="5xx"`, "0x44 0+600x15")
+	}},
+	{name: "a manager stays away after its shutdown", want: "OrchNodeDown:n3 OrchQuorumAtRisk", change: func(s samples) {
+		rebooting(s, "n3", "0x44 1x4 0x10")
+	}},
+	{name: "other failures during a reboot", want: "OrchNodeDown:n4 OrchServiceDown", change: func(s samples) {
+		rebooting(s, "n3", "0x44 1x15")
+		s.on(managers, "orch_node_up", nodeLabels("n4", "worker"), "0")
+		s.on(managers, "orch_service_running_tasks", web, "0")
+	}},
+	{name: "the only manager reboots", change: onlyManagerShutsDown(56)},
+	{name: "the only manager stays away", want: "OrchNoLeader", change: onlyManagerShutsDown(50)},
 	{name: "one of five managers lost", want: "OrchNodeDown:n6", change: func(s samples) {
 		s.on(managers, "orch_node_up", nodeLabels("n5", "manager"), "1")
 		s.on(managers, "orch_node_up", nodeLabels("n6", "manager"), "0")
@@ -266,6 +284,24 @@ var faults = []fault{
 	{name: "host certificate for six days", change: hostCertificate(2, 6)},
 	{name: "host certificate for a year", change: hostCertificate(30, 365)},
 	{name: "no host certificate", want: "OrchHostCertificateMissing", change: hostCertificate(0, 0)},
+}
+
+// rebooting has a manager that is down for the last quarter of an hour. The values say when that is planned.
+func rebooting(s samples, manager, values string) {
+	s.on(manager, "up", "", "1x44 0x15")
+	s.on(managers, "orch_node_up", nodeLabels(manager, "manager"), "1x44 0x15")
+	s.on(managers, "orch_node_rebooting", nodeLabels(manager, "manager"), values)
+}
+
+// onlyManagerShutsDown has a manager whose last scrape is in this minute.
+func onlyManagerShutsDown(minute int) func(samples) {
+	return func(s samples) {
+		clear(s)
+		s.on("n1", "up", "", fmt.Sprintf("1x%d 0x10", minute))
+		s.on("n1", "orch_cluster_index", "", fmt.Sprintf("7x%d stale", minute))
+		s.on("n1", "orch_cluster_has_leader", "", fmt.Sprintf("1x%d stale", minute))
+		s.on("n1", "orch_node_rebooting", nodeLabels("n1", "manager"), fmt.Sprintf("0x%d 1 stale", minute-1))
+	}
 }
 
 // backedUp has one backup, by a manager that restarts later.

@@ -23,15 +23,16 @@ type Cluster struct {
 
 // Problem is something that needs a user's attention.
 type Problem struct {
-	Kind   api.Kind        `json:"kind"` // KindCluster, KindNode or KindService
-	Name   string          `json:"name"`
-	State  string          `json:"state"` // a few words: "down 4m", "3/5"
-	Why    string          `json:"why"`   // one line
-	Cause  Cause           `json:"cause"`
-	Code   api.ProblemCode `json:"code,omitempty"`   // empty if an older manager's feature has found it
-	Run    int             `json:"run,omitempty"`    // see api.Problem
-	Do     string          `json:"do,omitempty"`     // advice, if it depends on the details
-	Serves bool            `json:"serves,omitempty"` // some tasks of the service still run, or the problem is only a warning
+	Kind    api.Kind        `json:"kind"` // KindCluster, KindNode or KindService
+	Name    string          `json:"name"`
+	State   string          `json:"state"` // a few words: "down 4m", "3/5"
+	Why     string          `json:"why"`   // one line
+	Cause   Cause           `json:"cause"`
+	Code    api.ProblemCode `json:"code,omitempty"`   // empty if an older manager's feature has found it
+	Run     int             `json:"run,omitempty"`    // see api.Problem
+	Do      string          `json:"do,omitempty"`     // advice, if it depends on the details
+	Serves  bool            `json:"serves,omitempty"` // some tasks of the service still run, or the problem is only a warning
+	Planned bool            `json:"-"`                // see the function
 }
 
 // Cause is the kind of a problem, and the name of its check in `orch doctor`.
@@ -56,8 +57,27 @@ const (
 const fullDisk = 0.9
 
 // Problems returns what is broken, causes before their effects: the cluster, nodes, services.
-// Tasks that are only starting are no problem. c is a result of Observed.
-func Problems(c *Cluster) []Problem {
+// Tasks that are only starting are no problem, and neither is what Planned returns. c is a result of Observed.
+func Problems(c *Cluster) (broken []Problem) {
+	for _, p := range allProblems(c) {
+		if !p.Planned {
+			broken = append(broken, p)
+		}
+	}
+	return broken
+}
+
+// Planned returns what would be broken, if it did not follow from a reboot that goes as planned.
+func Planned(c *Cluster) (planned []Problem) {
+	for _, p := range allProblems(c) {
+		if p.Planned {
+			planned = append(planned, p)
+		}
+	}
+	return planned
+}
+
+func allProblems(c *Cluster) []Problem {
 	var problems []Problem
 	if !c.HasLeader() {
 		problems = leaderProblems(c)
@@ -68,7 +88,10 @@ func Problems(c *Cluster) []Problem {
 		}
 	}
 	for _, f := range c.Found {
-		p := Problem{Kind: f.Kind, Name: f.Name, State: "broken", Why: OneLine(f.Why), Cause: Cause(f.Kind), Code: f.Code, Do: f.Do}
+		p := Problem{Kind: f.Kind, Name: f.Name, State: "broken", Why: OneLine(f.Why), Cause: Cause(f.Kind), Code: f.Code, Do: f.Do, Planned: f.Planned}
+		if f.Planned {
+			p.State = "waits"
+		}
 		switch f.Code {
 		case api.ProblemRehearsal:
 			p.State, p.Serves = "of a restore", true
@@ -91,10 +114,10 @@ func Problems(c *Cluster) []Problem {
 		if s.Spec.Task.Attended != nil { // `orch run` tells its user. If that user is gone, the leader removes the service
 			continue
 		}
-		if v := Judge(s, c); v.HasProblem() {
+		if v := Judge(s, c); v.HasProblem() || v.Planned && v.Code != "" {
 			problems = append(problems, Problem{
 				Kind: api.KindService, Name: s.Spec.Name, State: Replicas(s.Status), Serves: v.Standing == Impaired,
-				Cause: v.Cause, Code: v.Code, Run: v.Run, Why: v.Why, Do: v.Do,
+				Cause: v.Cause, Code: v.Code, Run: v.Run, Why: v.Why, Do: v.Do, Planned: v.Planned,
 			})
 		}
 	}
@@ -115,6 +138,14 @@ func nodeProblem(n *api.NodeEntry, usage *api.ClusterUsage) (_ Problem, broken b
 	switch {
 	case n.Info.NetworkError != "" && (n.State == api.NodeReady || stillReports(n)):
 		return networkProblem(&n.Node), true
+	case n.State != api.NodeReady && n.Rebooting:
+		return Problem{Kind: api.KindNode, Name: n.Hostname, State: "reboots", Why: "its machine is expected back", Cause: CauseNode, Code: api.ProblemNodeDown, Planned: true}, true
+	case n.State != api.NodeReady && stillReports(n):
+		return Problem{
+			Kind: api.KindNode, Name: n.Hostname, State: "starts", Cause: CauseNode, Code: api.ProblemNodeDown,
+			Why: "it was down, and responds again; it is ready when it has applied its network plan",
+			Do:  "wait a moment. If the node does not become ready, `journalctl -u orch` there says why",
+		}, true
 	case n.State != api.NodeReady && n.SeenAgo > 0:
 		return problem(CauseNode, api.ProblemNodeDown, "down "+Duration(n.SeenAgo), whyDown(&n.Node))
 	case n.State != api.NodeReady:

@@ -45,6 +45,18 @@ func TestProblems(t *testing.T) {
 		"healthy": {func(*Cluster) {}, nil},
 		"node down": {func(c *Cluster) { c.Nodes[1].State, c.Nodes[1].SeenAgo = api.NodeDown, 250*time.Second },
 			[]Problem{node(CauseNode, "node-down", "down 4m", "it does not respond")}},
+		"node that starts after it was down": {func(c *Cluster) { c.Nodes[1].State, c.Nodes[1].SeenAgo = api.NodeDown, 300*time.Millisecond },
+			[]Problem{advised(node(CauseNode, "node-down", "starts", "it was down, and responds again; it is ready when it has applied its network plan"),
+				"wait a moment. If the node does not become ready, `journalctl -u orch` there says why")}},
+		"node that reboots":       {func(c *Cluster) { c.Nodes[1].State, c.Nodes[1].Rebooting = api.NodeDown, true }, nil},
+		"no node during a reboot": {missing(func(s *api.ServiceStatus) { s.Unplaceable, s.Reboot.Displaced = true, true }), nil},
+		"failures during a reboot": {missing(func(s *api.ServiceStatus) { s.Failures, s.Reboot.Displaced = 1, true }),
+			[]Problem{web("tasks-failing", "1/2", "its tasks fail")}},
+		"failures while a dependency reboots": {missing(func(s *api.ServiceStatus) { s.Failures, s.Reboot.LacksDependency = 1, true }), nil},
+		"an expired certificate during a reboot": {func(c *Cluster) {
+			missing(func(s *api.ServiceStatus) { s.Unplaceable, s.Reboot.Displaced = true, true })(c)
+			c.Found = []api.Problem{{Kind: api.KindService, Name: "web", Code: api.ProblemRoute, Why: "a.test: expired"}}
+		}, []Problem{web("route-broken", "1/2", "a.test: expired")}},
 		"engine": {func(c *Cluster) { c.Nodes[1].Info.EngineSilent = true }, []Problem{node(CauseEngine, "engine-silent", "engine hangs",
 			"its Docker Engine does not answer: running tasks continue, but no task can start or stop")}},
 		"network": {func(c *Cluster) { c.Nodes[1].Info.NetworkError, c.Nodes[1].Behind = "no\nmemory", true }, []Problem{noNetwork}},

@@ -124,6 +124,7 @@ func leaderProblems(c *Cluster) []Problem {
 		all = doubt{all.running + d.running, all.ended + d.ended, all.unknown + d.unknown}
 	}
 	problems := []Problem{NoLeader(managers, missing)}
+	problems[0].Planned = c.rebootsTakeQuorum()
 	if all.String() == "" {
 		return problems
 	}
@@ -133,8 +134,23 @@ func leaderProblems(c *Cluster) []Problem {
 	}
 	return append(problems, Problem{
 		Kind: api.KindCluster, Name: "tasks", State: state, Cause: CauseQuorum, Code: api.ProblemNoLeader,
-		Why: all.String() + "; without a leader, none is replaced or started after a reboot",
+		Why:     all.String() + "; without a leader, none is replaced or started after a reboot",
+		Planned: problems[0].Planned, // a service that has lost other tasks has its own problem
 	})
+}
+
+// rebootsTakeQuorum reports whether the managers that do not reboot are too few for a leader.
+func (c *Cluster) rebootsTakeQuorum() bool {
+	var managers, rebooting int
+	for _, n := range c.Nodes {
+		if n.Voter {
+			managers++
+		}
+		if n.Voter && n.Rebooting {
+			rebooting++
+		}
+	}
+	return rebooting > 0 && managers-rebooting < api.Quorum(managers)
 }
 
 // Alarm returns the problems of a cluster without a leader as one text; "" if it has a leader.

@@ -22,7 +22,9 @@ const (
 // Verdict says how a service stands. All commands, the web UI, the metrics and the notifications show it.
 type Verdict struct {
 	Standing Standing
-	// Code, Cause and Do are empty unless the service has a problem. Older managers' features send no code.
+	// Planned: a reboot that goes as planned concerns the service, and explains all that is wrong with it.
+	Planned bool
+	// Code, Cause and Do are empty unless the service has a problem, which may be planned. Older managers' features send no code.
 	Code  api.ProblemCode
 	Cause Cause
 	Why   string // one line; without a problem, what the service is busy with
@@ -46,20 +48,47 @@ func Judge(s *api.ServiceEntry, c *Cluster) Verdict {
 	} else if code, why := taskProblem(s, c, exited); why != "" {
 		v.Cause, v.Code, v.Why, v.Do = CauseService, code, OneLine(why), adviceFor(s, code)
 	}
-	if f := c.foundIn(s); f != nil && (v.Why == "" || (v.Cause == CauseService && knowsMore(f, &s.Spec))) {
-		v.Cause, v.Code, v.Why, v.Run = CauseService, f.Code, OneLine(f.Why), f.Run
-		v.Do = f.Do
-		serves = serves && !f.FailsClients
+	v.Planned = c.followsFromReboot(s, v.Code)
+	if f := c.foundIn(s); f != nil {
+		isPlanned := f.Planned || c.followsFromReboot(s, f.Code)
+		isWorse := v.Planned && !isPlanned
+		if v.Why == "" || isWorse || (v.Cause == CauseService && knowsMore(f, &s.Spec) && !isPlanned) {
+			v.Cause, v.Code, v.Why, v.Run = CauseService, f.Code, OneLine(f.Why), f.Run
+			v.Do, v.Planned = f.Do, isPlanned
+			serves = serves && !f.FailsClients
+		}
 	}
 	switch {
 	case v.Why == "":
 		v.Standing, v.Why = activity(&s.Status)
+		v.Planned = s.Status.Reboot != api.RebootEffects{}
+	case v.Planned:
+		v.Standing, v.Why = Busy, "during a reboot: "+v.Why
 	case serves:
 		v.Standing = Impaired
 	default:
 		v.Standing = Broken
 	}
 	return v
+}
+
+// followsFromReboot reports whether the reboots that go as planned explain a problem of a service. Tasks that fail count
+// as ever, unless they lack a dependency.
+func (c *Cluster) followsFromReboot(s *api.ServiceEntry, code api.ProblemCode) bool {
+	effects := s.Status.Reboot
+	switch code {
+	case api.ProblemNoLeader:
+		return effects.Displaced && c.rebootsTakeQuorum()
+	case api.ProblemNoNode:
+		return effects.Displaced
+	case api.ProblemTasksWaiting:
+		return effects.Displaced || effects.LacksDependency
+	case api.ProblemRoute: // it has no ready task
+		return s.Status.Running == 0 && (effects.Displaced || effects.LacksDependency)
+	case api.ProblemTasksFailing, api.ProblemFailsClients, api.ProblemReplicaEjected:
+		return effects.LacksDependency && !s.Status.GaveUp
+	}
+	return false
 }
 
 // activity returns the standing of a service without a problem.

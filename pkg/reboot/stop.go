@@ -4,6 +4,8 @@
 //	shutdown.go   the steps of a machine that shuts down, whoever has told it to
 //	round.go      the turns of `orch cluster reboot`
 //	progress.go   what a handover, or the whole cluster, has yet to do
+//	window.go     the time in which a reboot goes as planned, so that nobody is alarmed
+//	effects.go    what such reboots do to services
 package reboot
 
 import (
@@ -86,8 +88,8 @@ func PlanReturn(snap *api.Snapshot, id api.NodeID) []api.Change {
 }
 
 // Step is the leader's planner. It ends the drain of a machine that is off, which gets no tasks anyway. So users see
-// the availability that they have chosen. It also ends the stops that their nodes cannot end.
-func Step(snap *api.Snapshot, _ time.Time, _ func() string) (changes []api.Change, _ time.Time) {
+// the availability that they have chosen. It also ends the stops that their nodes cannot end, and keeps the windows.
+func Step(snap *api.Snapshot, now time.Time, _ func() string) (changes []api.Change, _ time.Time) {
 	for _, key := range api.SortedKeys(stops.Encoded(snap)) {
 		id := api.NodeID(key)
 		switch n := snap.Nodes[id]; {
@@ -98,7 +100,7 @@ func Step(snap *api.Snapshot, _ time.Time, _ func() string) (changes []api.Chang
 			changes = slices.Concat(changes, planUndrain(snap, id), off)
 		}
 	}
-	return changes, time.Time{}
+	return append(changes, planWindows(snap.With(changes), now)...), time.Time{}
 }
 
 // YieldToUser is a check of the write path. An availability that a user chooses during a stop outlasts the stop.

@@ -145,7 +145,7 @@ var rules = map[string]rule{
 	"pkg/agent":   {ours: loop("pkg/rpc")},
 	"pkg/control": {ours: loop("pkg/feature", "pkg/rpc", "pkg/control/agents", "pkg/control/attach", "pkg/control/images", "pkg/control/members", "pkg/control/observe", "pkg/control/resources", "pkg/control/services", "pkg/control/settings")},
 	"pkg/leader":  {ours: loop("pkg/capacity", "consensus", "consensus/store")},
-	"pkg/metrics": {ours: loop("pkg/atomicfile", "pkg/dataplane", "pkg/dns", "pkg/feature", "pkg/overview", "pkg/plain", "consensus"), outside: []string{"github.com/prometheus/client_golang"}},
+	"pkg/metrics": {ours: loop("pkg/atomicfile", "pkg/dataplane", "pkg/dns", "pkg/feature", "pkg/overview", "pkg/plain", "pkg/reboot", "consensus"), outside: []string{"github.com/prometheus/client_golang"}},
 
 	// The name server's process, and the daemon's side of it.
 	"pkg/nameserver": {ours: []string{"pkg/api", "pkg/dataplane", "pkg/dns", "pkg/netdev"}},
@@ -154,10 +154,10 @@ var rules = map[string]rule{
 	"pkg/control/agents":           {ours: feature("pkg/control/internal/pace", "consensus/store")},
 	"pkg/control/attach":           {ours: feature()},
 	"pkg/control/images":           {ours: feature(), outside: []string{"github.com/docker/go-units"}},
-	"pkg/control/members":          {ours: feature("pkg/leader")},
+	"pkg/control/members":          {ours: feature("pkg/leader", "pkg/reboot")},
 	"pkg/control/observe":          {ours: feature("pkg/history", "pkg/resume", "consensus/store")},
 	"pkg/control/resources":        {ours: feature()},
-	"pkg/control/services":         {ours: feature("pkg/control/images", "pkg/control/internal/pace", "pkg/overview"), outside: []string{"github.com/docker/go-units"}},
+	"pkg/control/services":         {ours: feature("pkg/control/images", "pkg/control/internal/pace", "pkg/overview", "pkg/reboot"), outside: []string{"github.com/docker/go-units"}},
 	"pkg/control/settings":         {ours: feature("pkg/backup", "pkg/leader", "pkg/seal")},
 	"pkg/control/internal/pace":    {pure: true},
 	"pkg/control/internal/fixture": {pure: true, ours: []string{"pkg/api"}},
@@ -165,9 +165,9 @@ var rules = map[string]rule{
 	// The seam, and the features behind it. Only pkg/node imports a feature.
 	"pkg/feature":              {ours: loop("pkg/change", "pkg/leader", "pkg/rpc", "consensus/store")},
 	"pkg/feature/addressapi":   {ours: feature()},
-	"pkg/feature/addresshooks": {ours: feature()},
+	"pkg/feature/addresshooks": {ours: feature("pkg/reboot")},
 	"pkg/feature/jobs":         {ours: feature("pkg/cron", "pkg/overview")},
-	"pkg/feature/backups":      {ours: feature("pkg/feature/backups/work", "pkg/backup", "pkg/cron", "pkg/overview", "pkg/restic", "pkg/risk", "pkg/seal")},
+	"pkg/feature/backups":      {ours: feature("pkg/feature/backups/work", "pkg/backup", "pkg/cron", "pkg/overview", "pkg/reboot", "pkg/restic", "pkg/risk", "pkg/seal")},
 	"pkg/feature/backups/work": {ours: []string{"pkg/api", "pkg/restic", "pkg/rpc", "pkg/tree"}, outside: []string{"github.com/gofrs/flock"}},
 	"pkg/feature/builder":      {ours: feature()},
 	"pkg/feature/deployers":    {ours: feature(), outside: []string{"github.com/distribution/reference"}},
@@ -176,7 +176,7 @@ var rules = map[string]rule{
 	"pkg/feature/judge":        {ours: feature("pkg/overview")},
 	"pkg/feature/mirrors":      {ours: feature("pkg/mirror", "pkg/overview", "pkg/reboot", "pkg/risk", "pkg/tree")},
 	"pkg/feature/netrules":     {ours: feature("pkg/addrset")},
-	"pkg/feature/notify":       {ours: feature("pkg/feature/notify/news", "pkg/feature/notify/send", "pkg/overview")},
+	"pkg/feature/notify":       {ours: feature("pkg/feature/notify/news", "pkg/feature/notify/send", "pkg/overview", "pkg/reboot")},
 	"pkg/feature/notify/news":  {pure: true, ours: []string{"pkg/api", "pkg/doctor", "pkg/overview", "pkg/plain"}},
 	"pkg/feature/notify/send":  {ours: []string{"pkg/api", "pkg/feature/notify/news"}, outside: []string{"github.com/emersion"}},
 	"pkg/feature/outliers":     {ours: feature("pkg/overview")},
@@ -196,7 +196,7 @@ var rules = map[string]rule{
 	"pkg/feature/addresses/flows": {ours: []string{"pkg/api", "pkg/network", "pkg/rpc"}},
 
 	// Floating addresses, and the choice of their holders.
-	"pkg/feature/addresses":          {ours: feature("pkg/feature/addresses/election", "pkg/floating")},
+	"pkg/feature/addresses":          {ours: feature("pkg/feature/addresses/election", "pkg/floating", "pkg/reboot")},
 	"pkg/feature/addresses/election": {pure: true, ours: []string{"pkg/api"}},
 
 	// Continues streams at another manager.

@@ -1,16 +1,24 @@
 package model
 
 import (
+	"fmt"
 	"os"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/reboot"
 )
 
 const plainShop = "services: {db: {image: 'db:1', volumes: ['data:/data']}, web: {image: 'app:1'}}\nvolumes: {data: {}}"
+
+// pinnedShop is down for the whole reboot of its database's machine.
+const pinnedShop = `services:
+  db: {image: 'db:1', volumes: ['data:/data']}
+  web: {image: 'app:1', x-orch: {http: shop.internal}, deploy: {placement: {constraints: [node.hostname == n3]}}}
+volumes: {data: {x-orch: {backup: {to: offsite, every: 1h}}}}`
 
 // rebootDrills follow the advice of `orch risks`, and take machines through reboots.
 var rebootDrills = []drill{
@@ -53,6 +61,61 @@ var rebootDrills = []drill{
 		d.check("the database has restarted once", len(seen.steps["bank_db.1"]) == 2)
 		d.check("two replicas always serve", !seen.gaps["web"])
 		d.expectCopiesStay(first, time.Second)
+	}},
+	{name: "a slow patch night wakes nobody", mirrors: true, managers: 3, run: func(d drilling) {
+		d.openFreeMirror()
+		d.createStore("offsite")
+		d.mustSucceed(d.deployText(pinnedShop))
+		d.must("node update --label-add %s n2", addressLabel)
+		d.must("address add %v --label %s", ownAddress, addressLabel)
+		d.expectSilence(func() {
+			run := d.newRebootRun()
+			for _, turn := range run.plan(d.machines...) {
+				m := d.machineOf(turn.Node)
+				d.check("the turn begins", run.await(api.RebootTake, m) == "")
+				run.renewFor(time.Minute, m)
+				m.shutDown()
+				run.renewFor(3*time.Minute, m)
+				m.powerOn()
+				d.check("the turn ends", run.await(api.RebootReturn, m) == "")
+			}
+		})
+	}},
+	{name: "a reboot of one of two managers wakes nobody", managers: 2, run: func(d drilling) {
+		d.must("service create --name pinned --constraint node.hostname==n2 app:1")
+		d.expectSilence(func() {
+			d.node(2).shutDown()
+			d.sleep(d.ctx, 2*time.Minute)
+			d.node(2).powerOn()
+		})
+	}},
+	{name: "a machine that stays away is reported", managers: 3, run: func(d drilling) {
+		d.must("service create --name pinned --constraint node.hostname==n2 app:1")
+		team := d.addTeam()
+		d.node(2).shutDown()
+		d.sleep(d.ctx, 4*time.Minute)
+		d.check("nobody is told yet", len(team.received) == 0)
+		d.mustSay(d.must("top --no-stream"), "PLANNED  n2 reboots")
+		d.sleep(d.ctx, 2*time.Minute)
+		d.check("the node and its service are reported", team.knows("node n2") && team.knows("service pinned"))
+		d.node(2).powerOn()
+	}},
+	{name: "failures during and after a reboot are reported", managers: 3, moreWorkers: 1, run: func(d drilling) {
+		d.must("service create --name pinned --constraint node.hostname==n2 app:1")
+		d.must("service create --name other --constraint node.hostname==n4 app:1")
+		team := d.addTeam()
+		d.node(2).shutDown()
+		d.node(4).powerOff()
+		d.sleep(d.ctx, 90*time.Second)
+		d.check("only the other machine is reported", slices.Equal(api.SortedKeys(team.broken), []string{"node n4", "service other"}))
+		d.node(2).powerOn()
+		d.expectRunning("pinned", "app:1")
+		d.sleep(d.ctx, 15*time.Second)
+		d.node(2).powerOff()
+		d.sleep(d.ctx, 90*time.Second)
+		d.check("the power cut is reported", team.knows("node n2") && team.knows("service pinned"))
+		d.node(2).powerOn()
+		d.node(4).powerOn()
 	}},
 	{name: "a turn waits for a manager", managers: 3, run: func(d drilling) {
 		d.node(3).powerOff()
@@ -136,6 +199,40 @@ var rebootDrills = []drill{
 func (d drilling) check(what string, isTrue bool) {
 	if !isTrue {
 		d.violate(adviceMends, "this is not true: %s", what)
+	}
+}
+
+// addTeam adds a target with the default patience.
+func (d drilling) addTeam() *inbox {
+	d.must("notify add team https://hooks.invalid/team")
+	return d.people.inboxes.byName["team"]
+}
+
+// expectSilence checks that nothing is broken and no message is sent, during an event and for ten minutes after it.
+func (d drilling) expectSilence(event func()) {
+	d.sleep(d.ctx, time.Minute)
+	team := d.addTeam()
+	isOver := false
+	d.spawn(func() {
+		event()
+		d.sleep(d.ctx, 10*time.Minute)
+		isOver = true
+	})
+	var last []overview.Problem
+	for !isOver && d.sleep(d.ctx, 10*time.Second) {
+		problems, _ := d.shownProblems()
+		for _, p := range problems { // one look may meet an election
+			d.check(fmt.Sprintf("top does not show %+v", p), !slices.ContainsFunc(last, sameProblem(p)))
+		}
+		last = problems
+	}
+	d.check("no message is sent", len(team.received) == 0)
+}
+
+// renewFor keeps the run alive, as the command does while it waits for a machine.
+func (r *rebootRun) renewFor(length time.Duration, m *machine) {
+	for end := time.Now().Add(length); time.Now().Before(end) && r.sleep(r.ctx, reboot.RenewEvery); {
+		r.await(api.RebootRenew, m)
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/reboot"
 )
 
 // Nodes lists the named nodes, or all by name, with their Raft roles and last contacts.
@@ -19,9 +20,10 @@ func (s *Server) Nodes(_ context.Context, req *api.NodesRequest) (*api.NodeList,
 	}
 	leader, _, _ := s.Replica.Raft.Leader()
 	group := s.Replica.Raft.Stats()
+	planned := reboot.PlannedAt(snap, s.Now())
 	list := &api.NodeList{Nodes: []api.NodeEntry{}}
 	for _, n := range nodes {
-		entry := api.NodeEntry{Node: *n, Leader: n.ID == leader, Voter: group.Counts(n), Behind: s.Tracker.Behind(n)}
+		entry := api.NodeEntry{Node: *n, Leader: n.ID == leader, Voter: group.Counts(n), Behind: s.Tracker.Behind(n), Rebooting: planned.Reboots(n.ID)}
 		_, entry.Acked = s.Tracker.Contact(n.ID)
 		if seen := s.Tracker.Heard(n.ID); !seen.IsZero() {
 			entry.SeenAgo = s.Now().Sub(seen).Round(time.Millisecond)

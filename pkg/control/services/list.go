@@ -8,6 +8,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/orchestrator"
+	"github.com/orch-dev/orch/pkg/reboot"
 )
 
 // Stacks lists the stacks by name.
@@ -50,7 +51,9 @@ func (s *Server) Services(_ context.Context, req *api.ServicesRequest) (*api.Ser
 	now := s.Now()
 	status := statuses(snap, services, s.Acked(snap), now)
 	list := &api.ServiceList{Services: []api.ServiceEntry{}}
+	effects := reboot.PlannedAt(snap, now).Effects()
 	for i, svc := range services {
+		status[i].Reboot = effects[svc.ID]
 		list.Services = append(list.Services, api.ServiceEntry{Service: *shown(svc), Status: status[i]})
 	}
 	if req.Problems {

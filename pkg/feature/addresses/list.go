@@ -10,6 +10,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/feature/addresses/election"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/reboot"
 )
 
 // patience is how long an address may have no holder, or several, before that is a problem.
@@ -66,8 +67,18 @@ func describe(snap *api.Snapshot, a api.FloatingAddress, status election.Status,
 	if len(e.Holders) != 1 && !status.Changed.IsZero() && now.Sub(status.Changed) >= patience {
 		code, why, do := diagnose(&e)
 		e.Problem = &api.Problem{Kind: api.KindAddress, Name: a.Addr.String(), Code: code, Why: why, Do: do}
+		e.Problem.Planned = len(e.Holders) == 0 && len(e.Eligible) == 0 && awaitsReboot(snap, a, now)
 	}
 	return e
+}
+
+// awaitsReboot reports whether a node that could hold an address reboots as planned.
+func awaitsReboot(snap *api.Snapshot, a api.FloatingAddress, now time.Time) bool {
+	planned := reboot.PlannedAt(snap, now)
+	return slices.ContainsFunc(find.Nodes(snap), func(n *api.Node) bool {
+		setting := excluded(snap, n, a.Labels)
+		return planned.Reboots(n.ID) && (setting == "" || setting == isDrained)
+	})
 }
 
 // diagnose returns the cause and the advice for an address with no holder or with several.

@@ -8,10 +8,12 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/network"
+	"github.com/orch-dev/orch/pkg/reboot"
 )
 
 // problems returns the hooks that have failed since their last success, or that have no entrance to name.
-func problems(snap *api.Snapshot, _ time.Time) (found []api.Problem) {
+func problems(snap *api.Snapshot, now time.Time) (found []api.Problem) {
 	for _, svc := range hooksOf(snap) {
 		if svc.Spec.OnAddressChange == nil || svc.Spec.Replicas == 0 {
 			continue
@@ -20,6 +22,7 @@ func problems(snap *api.Snapshot, _ time.Time) (found []api.Problem) {
 		if len(entrances(snap)) == 0 {
 			p.Code, p.Why = api.ProblemNoEntrance, "the address hook does not run, because no node is an entrance"
 			p.Do = fmt.Sprintf("make a node an entrance, which must be ready, not drained, and have a public address: see `orch node ls`, and the labels entrance, %s and %s", labelIPv4, labelIPv6)
+			p.Planned = entranceReboots(snap, now)
 		} else if why := lastFailure(svc, find.Tasks(snap, svc.ID)); why != "" {
 			p.Code, p.Why = api.ProblemHookFailed, "the address hook has failed, so clients may be sent to the wrong nodes: "+why
 			p.Do = fmt.Sprintf("see `orch service logs %s`, and fix the cause. orch retries the hook at least once a minute", p.Name)
@@ -29,6 +32,12 @@ func problems(snap *api.Snapshot, _ time.Time) (found []api.Problem) {
 		found = append(found, p)
 	}
 	return found
+}
+
+// entranceReboots reports whether a node with the labels of an entrance reboots as planned.
+func entranceReboots(snap *api.Snapshot, now time.Time) bool {
+	planned, chosen := reboot.PlannedAt(snap, now), network.Entrances(snap)
+	return slices.ContainsFunc(find.Nodes(snap), func(n *api.Node) bool { return planned.Reboots(n.ID) && chosen.Matches(n) })
 }
 
 // lastFailure describes the newest run that has failed; "" if there is none, or if a later run has succeeded.

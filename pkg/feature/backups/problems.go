@@ -8,6 +8,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/reboot"
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
@@ -32,12 +33,15 @@ func problems(snap *api.Snapshot, now time.Time) (found []api.Problem) {
 		}
 	}
 	found = append(found, c.dataProblems(now)...)
+	planned := reboot.PlannedAt(snap, now)
 	for i := range list {
 		if c.firstWithoutData(list[i].volume) != nil && list[i].state == api.CopyLost {
 			continue // `orch volume forget` would apply to that copy
 		}
 		if code, why, do := c.problemOf(&list[i], now); why != "" {
-			found = append(found, api.Problem{Kind: api.KindVolume, Name: list[i].volume, Code: code, Why: why, Do: do})
+			found = append(found, api.Problem{
+				Kind: api.KindVolume, Name: list[i].volume, Code: code, Why: why, Do: do, Planned: c.followsFromReboot(&list[i], code, planned),
+			})
 		}
 	}
 	for _, id := range api.SortedKeys(transfers) {
@@ -127,6 +131,23 @@ func (c *catalog) problemOf(s *copyStatus, now time.Time) (code api.ProblemCode,
 			fmt.Sprintf("fix the cause, then run `orch volume backup %s` and `orch volume verify %s`", s.volume, s.volume)
 	}
 	return "", "", ""
+}
+
+// followsFromReboot reports whether the reboots that go as planned explain a problem of a scheduled copy.
+func (c *catalog) followsFromReboot(s *copyStatus, code api.ProblemCode, planned reboot.Planned) bool {
+	isConcerned := planned.Concerns(s.node)
+	if m := c.records.Mirror(s.volume); m != nil { // its primary may have moved since
+		isConcerned = isConcerned || planned.Concerns(m.Second.Node)
+	}
+	switch code {
+	case api.ProblemVolumeLost:
+		return s.loss == volume.NodeAway && planned.Reboots(s.node)
+	case api.ProblemBackupFailed: // a reboot interrupts one attempt
+		return isConcerned && s.Backup.Failures == 1
+	case api.ProblemBackupOverdue:
+		return isConcerned
+	}
+	return false
 }
 
 func age(b *api.VolumeBackup, now time.Time) string { return overview.Duration(max(now.Sub(b.At), 0)) }

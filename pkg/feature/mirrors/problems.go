@@ -9,6 +9,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/reboot"
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
@@ -18,12 +19,35 @@ func problems(snap *api.Snapshot, now time.Time) (found []api.Problem) {
 	if _, err := api.Mirrors.All(snap); err != nil {
 		return []api.Problem{{Kind: api.KindCluster, Name: "mirrors", Code: api.ProblemUnreadable, Why: err.Error(), Do: "upgrade all managers to the same version of orch"}}
 	}
+	planned := reboot.PlannedAt(snap, now)
 	for _, g := range newPlanner(snap).groups() {
 		for _, m := range g.members {
-			found = append(found, g.problemsOf(m, now)...)
+			for _, p := range g.problemsOf(m, now) {
+				p.Planned = g.followsFromReboot(m, p.Code, planned)
+				found = append(found, p)
+			}
 		}
 	}
 	return found
+}
+
+// followsFromReboot reports whether the reboots that go as planned explain a problem of a mirror.
+func (g *group) followsFromReboot(m *api.Mirror, code api.ProblemCode, planned reboot.Planned) bool {
+	primary, second := m.Primary.Node, m.Second.Node
+	if h := holderOf(g.snap, m); h != nil {
+		second = h.Node
+	}
+	switch {
+	case code == api.ProblemMirrorDown:
+		return planned.Reboots(primary) && volume.PhaseOf(g.snap, m) == volume.PhaseLost
+	case code != api.ProblemMirrorSingle:
+		return false
+	case planned.Reboots(second):
+		return true
+	}
+	// The second copy catches up, or is filled so that it can take over.
+	isFilled := volume.IsReady(g.snap, m.Next) && m.Next != primary && !volume.HasFailed(m, m.Next)
+	return isFilled && (planned.Concerns(m.Next) || planned.Reboots(primary))
 }
 
 // problemsOf returns a mirror's problems, the worst first.

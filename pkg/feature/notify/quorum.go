@@ -16,6 +16,7 @@ import (
 	"github.com/orch-dev/orch/pkg/feature/notify/news"
 	"github.com/orch-dev/orch/pkg/feature/notify/send"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/reboot"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/wait"
 )
@@ -92,7 +93,8 @@ func (w *quorumWatch) watchFor(ctx context.Context, s server, name string) {
 			mayHaveHeard = false
 		}
 		view := quorumView{self: s.Node, target: name, told: w.hasTold(name), patience: quorumPatience(t.After, s.Replica.Raft.ElectionTimeout())}
-		leaderless, last = leaderless.Next(!s.HasLeader(), now.Sub(last), view.patience), now
+		isPlanned := !view.told && reboot.PlannedAt(snap, now).TakesQuorum()
+		leaderless, last = leaderless.Next(!s.HasLeader() && !isPlanned, now.Sub(last), view.patience), now
 		if view.leaderless = leaderless; !view.needsOthers() {
 			m, tried = nil, attempts{}
 			continue

@@ -104,7 +104,7 @@ func (w *watcher) step(ctx context.Context) error {
 	if anticipates(cluster, w.Replica.Snapshot()) {
 		return nil
 	}
-	in := news.Input{Problems: overview.Problems(cluster), Services: cluster.Services, Overtaken: w.overtaken, Now: w.Now()}
+	in := news.Input{Problems: overview.Problems(cluster), Planned: overview.Planned(cluster), Services: cluster.Services, Overtaken: w.overtaken, Now: w.Now()}
 	var watches map[string]news.Watch
 	_, err = w.Replica.CommitPlan(ctx, func(snap *api.Snapshot) (all []api.Change, err error) {
 		watches = make(map[string]news.Watch)

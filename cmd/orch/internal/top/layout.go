@@ -34,7 +34,8 @@ func (v topView) lines(c *overview.Cluster, height, width int) []topLine {
 	problems, changes := problemLines(broken), changeLines(overview.Changes(c.Events, topChanges), now)
 	nodes, workload := v.rows(c)
 	workload = withVersions(workload)
-	room := share(height-topFrame, []int{len(problems), len(workload), len(nodes), len(changes)}, []int{2, 3, 2, 1})
+	planned := plannedLines(overview.Planned(c))
+	room := share(height-topFrame, []int{len(problems), len(workload), len(nodes), len(changes), len(planned)}, []int{2, 3, 2, 1, 1})
 	if n := room[0]; 0 < n && n < len(problems) {
 		problems[n-1].text = fmt.Sprintf("%s (`orch top --no-stream` shows all)", overview.Counted(countProblems(problems[n-1:]), "more problem"))
 		if n == 1 {
@@ -47,7 +48,7 @@ func (v topView) lines(c *overview.Cluster, height, width int) []topLine {
 	}
 	lines := slices.Concat(
 		[]topLine{{text: summary(c)}, {}},
-		labelled("BROKEN", problems[:room[0]]), labelled("CHANGED", changes[:room[3]]), []topLine{{}},
+		labelled("BROKEN", problems[:room[0]]), labelled("PLANNED", planned[:room[4]]), labelled("CHANGED", changes[:room[3]]), []topLine{{}},
 		topTable(nodeColumns, nodes, room[2], width), []topLine{{}},
 		topTable(columns, workload, room[1], width))
 	lines = lines[:max(0, min(len(lines), height))]
@@ -99,6 +100,13 @@ func problemLines(problems []overview.Problem) (lines []topLine) {
 	}
 	if len(lines) == 0 {
 		return []topLine{{text: "nothing"}}
+	}
+	return lines
+}
+
+func plannedLines(planned []overview.Problem) (lines []topLine) {
+	for _, p := range planned {
+		lines = append(lines, topLine{text: fmt.Sprintf("%s %s: %s", p.Name, p.State, p.Why)})
 	}
 	return lines
 }

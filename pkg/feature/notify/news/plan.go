@@ -14,6 +14,7 @@ type Input struct {
 	Target    string
 	Settings  api.NotifySettings
 	Problems  []overview.Problem // what `orch top` calls broken
+	Planned   []overview.Problem // follow from a reboot: they are neither broken nor mended
 	Services  []api.ServiceEntry
 	Overtaken [][]api.ServiceEntry // since the last look, the oldest first; see the function
 	Now       time.Time

@@ -22,6 +22,7 @@ type leader struct {
 	settings  api.NotifySettings
 	services  []api.ServiceEntry
 	overtaken [][]api.ServiceEntry
+	planned   []overview.Problem
 	told      Told
 	watch     Watch
 	saved     *Saved
@@ -37,7 +38,7 @@ func newLeader(t *testing.T) *leader {
 
 func (l *leader) see(seconds int, problems ...overview.Problem) {
 	for range seconds {
-		in := Input{Target: "team", Settings: l.settings, Problems: problems, Services: l.services, Overtaken: l.overtaken, Now: t0.Add(time.Duration(l.second) * time.Second)}
+		in := Input{Target: "team", Settings: l.settings, Problems: problems, Planned: l.planned, Services: l.services, Overtaken: l.overtaken, Now: t0.Add(time.Duration(l.second) * time.Second)}
 		l.overtaken = nil
 		before, _ := json.Marshal(l.told)
 		messages, told, watch := Plan(in, l.told, l.watch)
@@ -478,4 +479,15 @@ func TestStoppedDeployHasCode(t *testing.T) {
 			t.Errorf("%s has the code %q, want %q", update.Message, got, want)
 		}
 	}
+}
+
+func TestRebootMendsNothing(t *testing.T) {
+	single := overview.Problem{Kind: api.KindVolume, Name: "db", Code: api.ProblemMirrorSingle}
+	l := newLeader(t)
+	l.see(40, single)
+	l.planned = []overview.Problem{single, {Kind: api.KindNode, Name: "n2", Code: api.ProblemNodeDown}}
+	l.see(120)
+	l.planned = nil
+	l.see(120, single)
+	l.want("30 broken db")
 }

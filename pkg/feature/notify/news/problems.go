@@ -153,6 +153,11 @@ func (p *planner) planMended() {
 	for _, o := range p.Problems {
 		broken[objectOf(o)], broken[faultKey(objectOf(o), faultOf(o))] = true, true
 	}
+	for _, o := range p.Planned {
+		if p.knows(o) { // it is older than the reboot
+			broken[objectOf(o)], broken[faultKey(objectOf(o), faultOf(o))] = true, true
+		}
+	}
 	var mended []string
 	var following, overdue bool
 	for _, key := range api.SortedKeys(p.told.Problems) {
