@@ -9,6 +9,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/orchestrator"
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
@@ -67,10 +68,12 @@ func Unrest(in change.Input) string {
 			return "the " + volume.Describe(t) + " has not ended"
 		}
 	}
-	worked := func(previous *api.Task) bool {
-		return previous == nil || !slices.Contains([]api.TaskState{api.TaskFailed, api.TaskRejected, api.TaskComplete}, previous.Status.State)
-	}
+	worked := func(previous *api.Task) bool { return previous == nil || !endedByItself(previous) }
 	return cmp.Or(mirrorAtWork(now, end, func(*api.Mirror) bool { return true }), taskAtWork(now, end, worked), unforeseen(future))
+}
+
+func endedByItself(t *api.Task) bool {
+	return slices.Contains([]api.TaskState{api.TaskFailed, api.TaskRejected, api.TaskComplete}, t.Status.State)
 }
 
 func mirrorsOf(snap *api.Snapshot) []*api.Mirror {
@@ -93,15 +96,32 @@ func mirrorAtWork(now, end *api.Snapshot, selected func(*api.Mirror) bool) strin
 }
 
 // taskAtWork describes the first task that will serve, and does not yet. selected gets the previous task of its slot,
-// which may be nil.
+// which may be nil. Of a service that was broken before the round, only the slots that have served count.
 func taskAtWork(now, end *api.Snapshot, selected func(previous *api.Task) bool) string {
 	serves := func(t *api.Task) bool { return t != nil && t.Endpoint.State == api.EndpointReady }
+	broken := lackedBefore(now)
 	for _, t := range api.Sorted(end.Tasks) {
-		if serves(t) && !serves(now.Tasks[t.ID]) && selected(previousTask(end, t)) {
+		if !serves(t) || serves(now.Tasks[t.ID]) {
+			continue
+		}
+		previous := previousTask(end, t)
+		if slices.Contains(broken, t.ServiceName) && !hasServed(now, previous) {
+			continue
+		}
+		if selected(previous) {
 			return end.TaskName(t) + " is not ready yet"
 		}
 	}
 	return ""
+}
+
+// hasServed reports whether a task of a rehearsal has really been ready, and has not failed since. t may be nil.
+func hasServed(now *api.Snapshot, t *api.Task) bool {
+	if t == nil {
+		return false
+	}
+	stored := now.Tasks[t.ID]
+	return stored != nil && !stored.ReadySince.IsZero() && !endedByItself(stored)
 }
 
 func previousTask(snap *api.Snapshot, t *api.Task) (previous *api.Task) {
@@ -112,6 +132,18 @@ func previousTask(snap *api.Snapshot, t *api.Task) (previous *api.Task) {
 		}
 	}
 	return previous
+}
+
+// brokenServices is lackingServices, and also has the services in a crash loop whose tasks happen to run.
+func brokenServices(snap *api.Snapshot, now time.Time) []string {
+	names := lackingServices(snap)
+	for id, tasks := range tasksByService(snap) {
+		if svc := snap.Services[id]; svc != nil && orchestrator.CrashLoops(svc, tasks, now) > 0 {
+			names = append(names, svc.Spec.Name)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // lackingServices returns the names of the services with a slot whose newest task has failed, or does not serve yet.

@@ -29,7 +29,7 @@ type Round struct {
 
 	Job  string       `json:"job"`
 	Done []api.NodeID `json:"done,omitempty"`
-	// Lacking has the services that lacked tasks when the job began.
+	// Lacking has the services that lacked tasks, or were in a crash loop, when the job began.
 	Lacking []string `json:"lacking,omitempty"`
 	Turn    Turn     `json:"turn,omitzero"`
 }
@@ -54,13 +54,22 @@ func RoundFor(snap *api.Snapshot, run, job string, now time.Time) (*Round, error
 	case err != nil:
 		return nil, err
 	case r == nil:
-		return &Round{Job: job, Lacking: lackingServices(snap)}, nil
+		return &Round{Job: job, Lacking: brokenServices(snap, now)}, nil
 	case r.Run != run && r.hasRun(now):
 		return nil, api.Errorf(api.CodeConflict, "%s runs `orch cluster reboot` already: wait for its end. If that command was killed, try again in %v", r.By, RunLease)
 	case r.Job != job, now.Sub(r.Renewed).Abs() > jobMemory:
-		r.Job, r.Done, r.Lacking, r.Turn.Boot = job, nil, lackingServices(snap), ""
+		r.Job, r.Done, r.Lacking, r.Turn.Boot = job, nil, brokenServices(snap, now), ""
 	}
 	return r, nil
+}
+
+// lackedBefore returns Round.Lacking, if there is a round.
+func lackedBefore(snap *api.Snapshot) []string {
+	r, _ := rounds.Get(snap, roundID) // the next run reports an unreadable record
+	if r == nil {
+		return nil
+	}
+	return r.Lacking
 }
 
 // Away returns the node that has its turn, unless that node is back. It returns nil otherwise.

@@ -68,7 +68,7 @@ var rules = map[string]rule{
 	// Planners that run other planners.
 	"pkg/change":    {pure: true, ours: []string{"pkg/api", "pkg/capacity", "pkg/database", "pkg/find", "pkg/ipam", "pkg/network", "pkg/orchestrator", "pkg/reconcile", "pkg/scheduler", "pkg/volume", "consensus/store"}},
 	"pkg/reconcile": {pure: true, ours: []string{"pkg/api", "pkg/ipam", "pkg/orchestrator", "pkg/scheduler"}},
-	"pkg/reboot":    {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/find", "pkg/volume"}},
+	"pkg/reboot":    {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/find", "pkg/orchestrator", "pkg/volume"}},
 	"pkg/risk":      {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/database", "pkg/find", "pkg/network", "pkg/overview", "pkg/reboot", "pkg/scheduler", "pkg/volume"}},
 	"pkg/plain":     {pure: true},
 	"pkg/sizing":    {pure: true},

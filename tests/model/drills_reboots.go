@@ -20,6 +20,12 @@ const pinnedShop = `services:
   web: {image: 'app:1', x-orch: {http: shop.internal}, deploy: {placement: {constraints: [node.hostname == n3]}}}
 volumes: {data: {x-orch: {backup: {to: offsite, every: 1h}}}}`
 
+// brokenShop has a service that never ends its first start, and one in a crash loop.
+const brokenShop = `services:
+  first: {image: 'db:sick', volumes: ['data:/data'], healthcheck: {test: [CMD, 'false']}}
+  loop: {image: 'app:crash', deploy: {replicas: 3}}
+volumes: {data: {}}`
+
 // rebootDrills follow the advice of `orch risks`, and take machines through reboots.
 var rebootDrills = []drill{
 	{name: "mend the risks of a stack", mirrors: true, managers: 3, run: func(d drilling) {
@@ -116,6 +122,15 @@ var rebootDrills = []drill{
 		d.check("the power cut is reported", team.knows("node n2") && team.knows("service pinned"))
 		d.node(2).powerOn()
 		d.node(4).powerOn()
+	}},
+	{name: "what was broken before holds up no turn", managers: 3, run: func(d drilling) {
+		d.mustSucceed(d.deployText(brokenShop, "--detach"))
+		d.sleep(d.ctx, 2*time.Minute)
+		run := d.newRebootRun()
+		for _, turn := range run.plan(d.machines...) {
+			d.check(turn.Hostname+" has had its turn", run.takeTurn(d.machineOf(turn.Node)))
+		}
+		d.must("stack rm shop")
 	}},
 	{name: "a turn waits for a manager", managers: 3, run: func(d drilling) {
 		d.node(3).powerOff()

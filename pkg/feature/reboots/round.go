@@ -40,6 +40,9 @@ func (s server) planRound(_ context.Context, req *api.RebootPlanRequest) (*api.R
 			plan.Warnings = append(plan.Warnings, n.Hostname+" is down: a turn that would cost more without that node waits for it")
 		}
 	}
+	for _, name := range round.Lacking {
+		plan.Warnings = append(plan.Warnings, name+" lacks tasks before the first reboot: no turn waits for those tasks")
+	}
 	plan.Warnings = append(plan.Warnings, risk.RunningJobs(snap, left)...)
 	plan.Turns = risk.PlanReboots(in, left, round.Turn.Node, s.Node)
 	if slices.Contains(left, round.Turn.Node) {
