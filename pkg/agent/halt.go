@@ -22,12 +22,15 @@ const runnersPatience = 5 * time.Second
 // hooksPatience limits pre_stop in Halt, so that the stop signal comes while the machine still waits.
 const hooksPatience = 30 * time.Second
 
+// HaltOrder decides when a task of a machine that shuts down may stop. It calls stop once, and returns its error.
+type HaltOrder = func(t *api.Task, stop func() error) error
+
 // Halt gives each task its pre_stop, its stop signal and its grace period, because the machine shuts down. An engine with
 // live-restore would leave that to the last seconds of the machine, when volumes and the network are gone.
 //
 // The agent starts no task afterwards, and reports no end: the leader would apply the restart policy to a task that has
 // not ended by itself. The next daemon reports the tasks as ended with their engine.
-func (a *Agent) Halt(ctx context.Context) error {
+func (a *Agent) Halt(ctx context.Context, inOrder HaltOrder) error {
 	a.halted.Set(true)
 	view := a.View()
 	if view == nil {
@@ -43,13 +46,14 @@ func (a *Agent) Halt(ctx context.Context) error {
 		if t.NodeID != a.Node || !t.MayRun() {
 			continue
 		}
+		stop := func() error { return a.haltTask(ctx, t) }
 		if _, isServer := database.Find(&t.Spec); !isServer {
-			clients.Go(func() error { return a.haltTask(ctx, t) })
+			clients.Go(func() error { return inOrder(t, stop) })
 			continue
 		}
 		servers.Go(func() error {
 			<-serversWait.Done()
-			return a.haltTask(ctx, t)
+			return inOrder(t, stop)
 		})
 	}
 	err := clients.Wait()

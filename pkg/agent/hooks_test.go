@@ -117,7 +117,7 @@ func TestHaltRunsPreStop(t *testing.T) {
 			c.put(task)
 			reaches(t, c, "a", api.TaskRunning)
 			began := time.Now()
-			if err := a.Halt(t.Context()); err != nil {
+			if err := a.Halt(t.Context(), func(_ *api.Task, stop func() error) error { return stop() }); err != nil {
 				t.Fatal(err)
 			}
 			did := slices.DeleteFunc(m.history(), func(s string) bool { return !strings.HasPrefix(s, "hook") && !strings.HasPrefix(s, "stop") })

@@ -15,6 +15,7 @@ import (
 type Notice struct {
 	Node api.NodeID `json:"node"`
 	Kind NoticeKind `json:"kind"`
+	Task api.TaskID `json:"task,omitempty"` // for Halted
 }
 
 // NoticeKind is a step of a shutdown.
@@ -23,6 +24,7 @@ type NoticeKind string
 const (
 	Announce NoticeKind = "announce"  // moves nothing, because the other machines may be about to announce the same
 	HandOver NoticeKind = "hand-over" // drains the node, if another one stays
+	Halted   NoticeKind = "halted"    // one task has ended, and its dependencies may stop
 	Leave    NoticeKind = "leave"     // the node's tasks have ended
 	Return   NoticeKind = "return"    // another daemon runs on the machine
 )
@@ -42,6 +44,8 @@ func PlanNotice(snap *api.Snapshot, notice *Notice) (changes []api.Change, err e
 		if anyStays(snap, n.ID) && !keepsDataByStaying(snap, n.ID) {
 			changes, err = planHandover(snap, n)
 		}
+	case Halted:
+		changes, err = planHalted(snap, n.ID, notice.Task)
 	case Leave:
 		changes, err = planPhase(snap, n.ID, Leaving)
 	default:

@@ -42,7 +42,7 @@ func (s *state) commit(changes []api.Change, err error) {
 func (s *state) tell(id api.NodeID, kinds ...NoticeKind) {
 	s.t.Helper()
 	for _, kind := range kinds {
-		s.commit(PlanNotice(s.Snapshot, &Notice{id, kind}))
+		s.commit(PlanNotice(s.Snapshot, &Notice{Node: id, Kind: kind}))
 	}
 }
 
@@ -99,7 +99,7 @@ func TestOlderVersions(t *testing.T) {
 	s.tell("n1", Announce, HandOver, Leave)
 	s.edit("n1", func(n *api.Node) { n.Info.Features = nil }) // it returns with an older version
 	s.want(api.AvailabilityActive, "")
-	if _, err := PlanNotice(s.Snapshot, &Notice{"n2", HandOver}); api.CodeOf(err) != api.CodeConflict {
+	if _, err := PlanNotice(s.Snapshot, &Notice{Node: "n2", Kind: HandOver}); api.CodeOf(err) != api.CodeConflict {
 		t.Errorf("a handover beside an older manager: %v", err)
 	}
 }

@@ -2,6 +2,7 @@
 //
 //	stop.go       the record of a machine that goes, and of the availability with which it returns
 //	shutdown.go   the steps of a machine that shuts down, whoever has told it to
+//	order.go      the order in which such machines stop their tasks
 //	round.go      the turns of `orch cluster reboot`
 //	progress.go   what a handover, or the whole cluster, has yet to do
 //	window.go     the time in which a reboot goes as planned, so that nobody is alarmed
@@ -100,7 +101,8 @@ func Step(snap *api.Snapshot, now time.Time, _ func() string) (changes []api.Cha
 			changes = slices.Concat(changes, planUndrain(snap, id), off)
 		}
 	}
-	return append(changes, planWindows(snap.With(changes), now)...), time.Time{}
+	snap = snap.With(changes)
+	return slices.Concat(changes, forgetHalted(snap), planWindows(snap, now)), time.Time{}
 }
 
 // YieldToUser is a check of the write path. An availability that a user chooses during a stop outlasts the stop.

@@ -26,6 +26,13 @@ const brokenShop = `services:
   loop: {image: 'app:crash', deploy: {replicas: 3}}
 volumes: {data: {}}`
 
+// layeredShop has dependencies in both directions between n1 and n2, and one within n2. Two services take 5 s to stop.
+const layeredShop = `services:
+  web: {image: 'app:stubborn', stop_grace_period: 5s, depends_on: [api], deploy: {placement: {constraints: [node.hostname == n1]}}}
+  api: {image: 'app:stubborn', stop_grace_period: 5s, depends_on: [db, cache], deploy: {placement: {constraints: [node.hostname == n2]}}}
+  cache: {image: 'app:1', deploy: {placement: {constraints: [node.hostname == n2]}}}
+  db: {image: 'db:1', deploy: {placement: {constraints: [node.hostname == n1]}}}`
+
 // rebootDrills follow the advice of `orch risks`, and take machines through reboots.
 var rebootDrills = []drill{
 	{name: "mend the risks of a stack", mirrors: true, managers: 3, run: func(d drilling) {
@@ -183,6 +190,29 @@ var rebootDrills = []drill{
 			m.powerOn()
 		}
 		d.expectRunning("bank_db", "db:1")
+	}},
+	{name: "dependants stop first in a full stop", managers: 3, run: func(d drilling) {
+		d.mustSucceed(d.deployText(layeredShop))
+		began, containers := time.Now(), slices.Clone(d.allContainers())
+		ended := map[string]time.Duration{}
+		for _, m := range d.machines {
+			d.spawn(func() { m.shutDown() })
+		}
+		for range 250 {
+			d.sleep(d.ctx, 100*time.Millisecond)
+			for _, c := range containers {
+				if c.isRunning() {
+					ended[c.task.ServiceName] = time.Since(began)
+				}
+			}
+		}
+		inOrder := ended["shop_web"] < ended["shop_api"] && ended["shop_api"] <= ended["shop_cache"] && ended["shop_api"] <= ended["shop_db"]
+		d.check(fmt.Sprint("the services end in order: ", ended), inOrder)
+		d.check("all are off", len(d.machinesWhere(func(m *machine) bool { return m.powered })) == 0)
+		for _, m := range d.machines {
+			m.powerOn()
+		}
+		d.expectRunning("shop_db", "db:1")
 	}},
 	{name: "the only manager reboots with the second copy", mirrors: true, run: func(d drilling) {
 		d.onlyOn(d.node(2), func() { d.mustSucceed(d.deploy(d.anyDoor(), bankWith(composeVolume{}))) })

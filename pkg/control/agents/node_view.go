@@ -76,7 +76,7 @@ func serviceView(svc *api.Service) *api.Service {
 			Name: spec.Name, Alias: spec.Alias, Mode: spec.Mode, Replicas: spec.Replicas, Ports: spec.Ports, Expose: spec.Expose,
 			Networks: spec.Networks, NetworkAliases: spec.NetworkAliases, Links: spec.Links, EndpointMode: spec.EndpointMode,
 			Balance: spec.Balance, Return: spec.Return, HTTP: spec.HTTP, Restart: spec.Restart, Canary: spec.Canary,
-			Connections: spec.Connections, Exempt: spec.Exempt, Reach: spec.Reach, FailOnErrors: spec.FailOnErrors,
+			Connections: spec.Connections, Exempt: spec.Exempt, Reach: spec.Reach, FailOnErrors: spec.FailOnErrors, DependsOn: spec.DependsOn,
 			Task: api.TaskSpec{Hostname: spec.Task.Hostname, NetworkMode: spec.Task.NetworkMode, Door: spec.Task.Door, StopGrace: spec.Task.StopGrace},
 		},
 	}

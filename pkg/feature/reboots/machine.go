@@ -38,7 +38,7 @@ type Machine struct {
 	Manager     func() *rpc.Client
 	// HandOverAddresses and StopTasks need no leader. No task starts after StopTasks.
 	HandOverAddresses func(context.Context)
-	StopTasks         func(context.Context) error
+	StopTasks         func(ctx context.Context, inOrder func(t *api.Task, stop func() error) error) error
 	Log               *slog.Logger
 
 	shutsDown atomic.Bool
@@ -53,11 +53,12 @@ func (m *Machine) ShutDown(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, stopLimit)
 	defer cancel()
 	m.HandOverAddresses(ctx)
-	if err := m.StopTasks(ctx); err != nil {
+	order := &stopOrder{machine: m, isAnnounced: announced}
+	if err := order.stopTasks(ctx); err != nil {
 		m.Log.Warn("the container engine has to stop the remaining tasks", "err", err)
 	}
 	if announced {
-		m.tell(ctx, reboot.Leave)
+		m.tell(ctx, reboot.Notice{Kind: reboot.Leave})
 	}
 }
 
@@ -67,23 +68,23 @@ func (m *Machine) handOver(ctx context.Context) bool {
 	defer cancel()
 	view := m.View()
 	concernsLeader := view != nil && (len(view.Nodes) > 1 || reboot.PhaseOf(view, m.Node) == reboot.Taken)
-	if !concernsLeader || !m.tell(ctx, reboot.Announce) {
+	if !concernsLeader || !m.tell(ctx, reboot.Notice{Kind: reboot.Announce}) {
 		return false
 	}
 	wait.Sleep(ctx, gatherTime)
-	m.tell(ctx, reboot.HandOver)
+	m.tell(ctx, reboot.Notice{Kind: reboot.HandOver})
 	return true
 }
 
 // tell repeats a notice until the leader has nothing to wait for, and reports whether it got that far. It gives up
 // when ctx ends, when the leader refuses, and when no leader answers.
-func (m *Machine) tell(ctx context.Context, kind reboot.NoticeKind) (done bool) {
+func (m *Machine) tell(ctx context.Context, notice reboot.Notice) (done bool) {
 	answered, waiting := time.Now(), ""
 	var err error
 	wait.Poll(ctx, pollInterval, func() bool {
 		var progress *api.RebootProgress
-		if progress, err = m.call(ctx, kind); err != nil {
-			isRefused := errors.Is(err, rpc.ErrUnknownProcedure) || api.CodeOf(err) == api.CodeConflict
+		if progress, err = m.call(ctx, notice); err != nil {
+			isRefused := errors.Is(err, rpc.ErrUnknownProcedure) || api.CodeOf(err) == api.CodeConflict || api.CodeOf(err) == api.CodeInvalid
 			return isRefused || time.Since(answered) >= leaderPatience
 		}
 		if done = progress.Waiting == ""; !done && progress.Waiting != waiting {
@@ -93,15 +94,16 @@ func (m *Machine) tell(ctx context.Context, kind reboot.NoticeKind) (done bool) 
 		return done
 	})
 	if !done {
-		m.Log.Warn("the shutdown goes on without one of its steps", "step", kind, "waiting", waiting, "err", cmp.Or(ctx.Err(), err))
+		m.Log.Warn("the shutdown goes on without one of its steps", "step", notice.Kind, "waiting", waiting, "err", cmp.Or(ctx.Err(), err))
 	}
 	return done
 }
 
-func (m *Machine) call(ctx context.Context, kind reboot.NoticeKind) (*api.RebootProgress, error) {
+func (m *Machine) call(ctx context.Context, notice reboot.Notice) (*api.RebootProgress, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderPatience/2) // leaves time for another manager
 	defer cancel()
-	return rpc.Do(ctx, m.Manager(), CallShutdown, &reboot.Notice{Node: m.Node, Kind: kind})
+	notice.Node = m.Node
+	return rpc.Do(ctx, m.Manager(), CallShutdown, &notice)
 }
 
 // reportReturn ends a shutdown that an earlier daemon has announced. It watches until ctx ends, because a restored
@@ -112,7 +114,7 @@ func (m *Machine) reportReturn(ctx context.Context) error {
 		return view != nil && reboot.ShutsDown(view, m.Node) && !m.shutsDown.Load()
 	}
 	for ctx.Err() == nil && wait.Until(ctx, m.ViewChanged, isOver) {
-		if _, err := m.call(ctx, reboot.Return); err != nil {
+		if _, err := m.call(ctx, reboot.Notice{Kind: reboot.Return}); err != nil {
 			m.Log.Debug("cannot tell the leader that the machine is back", "err", err)
 		}
 		wait.Sleep(ctx, pollInterval)

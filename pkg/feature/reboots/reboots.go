@@ -2,6 +2,7 @@
 //
 //	reboots.go   the leader's answer to a machine that shuts down
 //	machine.go   that machine's side
+//	order.go     the order in which that machine stops its tasks
 //	round.go     the leader's side of `orch cluster reboot`
 package reboots
 
