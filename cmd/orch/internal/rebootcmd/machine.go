@@ -92,12 +92,24 @@ func (m sshMachine) run(ctx context.Context, script string) (string, error) {
 // commandLog has the output of the last --run on a machine.
 const commandLog = "/var/log/orch-reboot.log"
 
+// unattended answers the questions of apt and dpkg, which would fail without a terminal. dpkg keeps an edited
+// configuration file, unless the command says --force-confnew; its other two values are its defaults. apt waits for
+// another installation. rpm asks nothing.
+const unattended = `export DEBIAN_FRONTEND=noninteractive DPKG_FORCE=security-mac,downgrade,confold
+if command -v apt-get >/dev/null && [ -z "$APT_CONFIG" ]; then
+	export APT_CONFIG="$(mktemp)"
+	trap 'rm -f "$APT_CONFIG"' EXIT
+	chmod 644 "$APT_CONFIG"
+	echo 'DPkg::Lock::Timeout "600";' >"$APT_CONFIG"
+fi
+`
+
 func (m sshMachine) RunCommand(ctx context.Context, command string) error {
 	if _, err := m.run(ctx, ":"); err != nil {
 		return err
 	}
-	return m.RunToEnd(ctx, fmt.Sprintf(`(umask 077; : >%s)
-DEBIAN_FRONTEND=noninteractive sh -ec %s >>%[1]s 2>&1 || { status=$?; tail %[1]s; exit $status; }`, commandLog, remote.Quote(command)))
+	return m.RunToEnd(ctx, unattended+fmt.Sprintf(`(umask 077; : >%s)
+sh -ec %s >>%[1]s 2>&1 || { status=$?; tail %[1]s; exit $status; }`, commandLog, remote.Quote(command)))
 }
 
 // Reboot waits for the command of an earlier run, and for an upgrade of orch: RunToEnd has them take turns.
