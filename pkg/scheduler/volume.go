@@ -176,11 +176,22 @@ func (f *fit) placeHome(t *api.Task, h *home) (int, string) {
 	best := f.best(h.nodes, func(i int) bool { return f.objection(&t.Spec.Reservations, i) == nil })
 	switch {
 	case best < 0:
-		return -1, f.unplaceable(t, h)
+		return -1, cmp.Or(f.awaitsWork(t, h), f.unplaceable(t, h))
 	case slices.Contains(h.held, best):
 		return -1, api.ReasonWaiting.Text(fmt.Sprintf("node %s, which has returned but not yet ended the last task with the volume %s", f.nodes[best].Hostname, h.volume))
 	}
 	return best, "the node has the volume " + h.volume
+}
+
+// awaitsWork returns the reason of a task whose volume is held at its home, or "". The work may give the task another
+// home, as when a mirror leaves a drained node. So the task is not refused, and its service's clients wait.
+func (p *planner) awaitsWork(t *api.Task, h *home) string {
+	for _, i := range h.nodes {
+		if work := p.snap.HoldOn(t, p.nodes[i]); work != "" && p.nodes[i].State == api.NodeReady {
+			return api.ReasonWaiting.Text(work)
+		}
+	}
+	return ""
 }
 
 // volumeRecords reads the records at their first use: most plans place no task with a volume.

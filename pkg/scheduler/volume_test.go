@@ -40,6 +40,14 @@ func TestPlanVolumes(t *testing.T) {
 			task("r", "db", 1, "a", func(t *api.Task) { ended(api.TaskRejected, 6)(t); t.Status.Removed = true }). // never had its volume
 			task("s", "db", 2, "a", ended(api.TaskFailed, 7))                                                      // another slot
 	}
+	leaving := func(records []api.Change, err error) *cluster {
+		if err != nil {
+			t.Fatal(err)
+		}
+		c := db().node("b", func(n *api.Node) { n.Availability = api.AvailabilityDrain }).task("2", "db", 1, "", mounting)
+		c.Snapshot = *c.With(records)
+		return c
+	}
 	tests := []struct {
 		name string
 		c    *cluster
@@ -47,6 +55,13 @@ func TestPlanVolumes(t *testing.T) {
 	}{
 		{"the slot returns to its copy", db().task("2", "db", 1, "", mounting), map[string]string{"2": "b"}},
 		{"a task without the volume goes to another node", db().task("2", "db", 1, "", nil), map[string]string{"2": "a"}},
+		{"a mirror leaves its drained node", leaving(api.Mirrors.Put(&api.Snapshot{Cluster: &api.Cluster{}}, "blog_data", &api.Mirror{
+			MirrorSpec: api.MirrorSpec{Volume: "blog_data"}, Made: true, Order: api.MirrorLeave,
+			Primary: api.MirrorSide{Node: "b", Hostname: "b"}, Second: api.MirrorSide{Node: "c", Hostname: "c"},
+		})), map[string]string{"2": "waits for the switch of blog_data to c"}},
+		{"a volume leaves its drained node",
+			leaving(api.VolumeHolds.Put(&api.Snapshot{Cluster: &api.Cluster{}}, "blog_data", &api.VolumeHold{Nodes: []api.NodeID{"b", "c"}, Reason: "the move"})),
+			map[string]string{"2": "waits for the move"}},
 		{"waits for a paused node",
 			db().node("b", func(n *api.Node) { n.Availability = api.AvailabilityPause }).task("2", "db", 1, "", mounting),
 			map[string]string{"2": "no suitable node: 1 paused, 2 without the volume blog_data, which is on host-b"}},
