@@ -101,6 +101,7 @@ func (d drilling) onlyOn(m *machine, f func()) {
 		d.must("node update --availability pause %v", other)
 	}
 	f()
+	d.sleep(d.ctx, time.Second) // a command with --detach may return before its task has a node
 	for _, other := range others {
 		d.must("node activate %v", other)
 	}
