@@ -1,7 +1,7 @@
 #!/bin/sh
 # Shows orch on this machine: a cluster of three nodes, the blog deployed on it,
-# its page fetched through every node, by port and by host name, a backup of its
-# database, and a power cut that loses no post. `make demo` runs it once orch is
+# its page fetched through every node, by port and by host name, a restart and a
+# backup of its database, and a power cut that loses no post. `make demo` runs it once orch is
 # built and a Docker Engine is there. It starts afresh each time, also after a run
 # that was ended half way, and leaves the cluster up.
 #
@@ -118,6 +118,23 @@ client curl -sS --fail --max-time 10 -o /dev/null -d 'title=Hello from the demo'
 client curl -sS --fail --max-time 10 "http://${last#*=}:8080/" | grep -q 'Hello from the demo' ||
 	die "the post does not show through ${last%%=*}"
 echo "Posted through ${first%%=*}, read through ${last%%=*}."
+
+heading "The database restarts, and no request fails"
+statuses=$(mktemp)
+trap 'rm -f "$authority" "$statuses" "$statuses.end"' EXIT
+(
+	while [ -e "$statuses" ] && [ ! -e "$statuses.end" ]; do
+		client curl -s --max-time 20 -o /dev/null -w '%{http_code} %{time_total}\n' "http://${last#*=}:8080/" >>"$statuses" || true
+		sleep 0.1
+	done
+) &
+reader=$!
+on n1 orch restart blog_db
+: >"$statuses.end"
+wait $reader
+! grep -v '^200 ' "$statuses" >&2 || die "requests failed while the database restarted"
+echo
+echo "All $(wc -l <"$statuses") requests meanwhile were answered. The slowest took $(sort -k2 -n "$statuses" | awk 'END { printf "%.1f", $2 }') s."
 
 heading "A backup of the database"
 files="-c examples/blog/compose.yaml"

@@ -31,7 +31,7 @@ type posts struct{ db *redis.Client }
 func openPosts(addr string) *posts {
 	return &posts{redis.NewClient(&redis.Options{
 		Addr:                     addr,
-		DialTimeout:              time.Second,
+		DialTimeout:              20 * time.Second, // while the database restarts, orch lets new connections wait
 		ReadTimeout:              time.Second,
 		WriteTimeout:             time.Second,
 		ContextTimeoutEnabled:    true,
