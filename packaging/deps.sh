@@ -233,7 +233,7 @@ need_root() { # NAME PACKAGE...
 }
 
 need_blog() {
-	need_root mariadb mariadb-server mariadb-client
+	need_root mariadb mariadb-server mariadb-client findutils
 	need_root wordpress wordpress wordpress-theme-twentytwentythree apache2 libapache2-mod-php curl
 }
 

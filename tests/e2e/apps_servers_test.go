@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/tests/images"
 )
 
@@ -73,6 +74,11 @@ func TestAppEtcd(t *testing.T) {
 		}
 		keys.check(t, copies...)
 	})
+	a.stage(t, "restart of all", func(t *testing.T) {
+		a.replaces(t, members, func() { a.do(t, nil, "restart", a.service("etcd1"), a.service("etcd2"), a.service("etcd3")) })
+		a.peersWereLetThrough(t, members...)
+		keys.check(t, copies...)
+	})
 	a.stage(t, "lost node", func(t *testing.T) {
 		onNode := map[string][]string{}
 		for _, member := range members {
@@ -87,6 +93,41 @@ func TestAppEtcd(t *testing.T) {
 		member := onNode[nodes[i]][0]
 		a.loseVolume(t, member, member, func(string) { keys.advance(t) })
 		keys.check(t, copies...)
+	})
+}
+
+// peersWereLetThrough checks that the services' tasks were ready before the wait of clients at their virtual IPs would
+// have ended by itself.
+func (a *app) peersWereLetThrough(t *testing.T, services ...string) {
+	t.Helper()
+	for _, service := range services {
+		task := a.mustServe(t, a.service(service))[0]
+		took := task.ReadySince.Sub(task.CreatedAt).Round(100 * time.Millisecond)
+		t.Logf("%s was ready after %v", task.Name(), took)
+		if took >= api.DefaultClientWait-5*time.Second {
+			t.Errorf("the peers of %s had to wait for it", task.Name())
+		}
+	}
+}
+
+// TestAppGalera restarts a member of a MariaDB group. The other member must call it before it can be ready.
+func TestAppGalera(t *testing.T) {
+	onlyWithApps(t)
+	a := newApp(t, "galera", images.MariaDB)
+	sql := func(ctx context.Context, member, statement string) (string, error) {
+		return a.exec(ctx, member, "mariadb", "--silent", "--skip-column-names", "--execute", statement, "app")
+	}
+	a.stage(t, "first deploy", a.firstDeploy)
+	_, err := sql(t.Context(), "galera1", "CREATE TABLE counted (n integer PRIMARY KEY)")
+	mustDo(t, err)
+	rows := startLedger(t, func(ctx context.Context, n int) error {
+		_, err := sql(ctx, "galera1", fmt.Sprintf("INSERT INTO counted VALUES (%d)", n))
+		return err
+	})
+	a.stage(t, "restart", func(t *testing.T) {
+		a.restart(t, "galera2")
+		a.peersWereLetThrough(t, "galera2")
+		rows.check(t, func(ctx context.Context) (string, error) { return sql(ctx, "galera2", "SELECT n FROM counted") })
 	})
 }
 
