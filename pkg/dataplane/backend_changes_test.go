@@ -91,7 +91,7 @@ func alter(t *testing.T, v reflect.Value) {
 		switch v.Kind() {
 		case reflect.Bool:
 			v.SetBool(!v.Bool())
-		case reflect.Int:
+		case reflect.Int, reflect.Int64:
 			v.SetInt(v.Int() + 1)
 		case reflect.Uint64:
 			v.SetUint(v.Uint() + 1)
