@@ -29,8 +29,16 @@ func Usage(ctx context.Context, dir string) (int64, error) {
 
 // Free returns the bytes that ordinary users can still write to the file system of dir.
 func Free(dir string) (int64, error) {
+	free, _, err := Space(dir)
+	return free, err
+}
+
+// Space is Free, and also returns the size of the file system. As in df, blocks that are reserved for root do not count.
+func Space(dir string) (free, size int64, err error) {
 	system, err := statfs(dir)
-	return int64(system.Bavail) * system.Frsize, err
+	used := int64(system.Blocks-system.Bfree) * system.Frsize
+	free = int64(system.Bavail) * system.Frsize
+	return free, used + free, err
 }
 
 // CheckRoom fails with api.CodeConflict unless the file system of dir has room for bytes and a reserve.

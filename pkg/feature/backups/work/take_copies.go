@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -16,27 +15,6 @@ import (
 
 // A mirror cannot clone files. So a busy one is copied to the node's own disk, and restic reads that copy. The copy is
 // made while the tasks run, and they are paused only to bring it up to date.
-
-// copyRoom counts the bytes that running backups may still write to Config.CopyDir.
-type copyRoom struct {
-	mu       sync.Mutex
-	promised int64
-}
-
-// reserve fails unless dir has room for bytes beside those of the other backups.
-func (r *copyRoom) reserve(dir string, bytes int64) (release func(), _ error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if err := tree.CheckRoom(dir, r.promised+bytes); err != nil {
-		return nil, err
-	}
-	r.promised += bytes
-	return func() {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.promised -= bytes
-	}, nil
-}
 
 // sweepCopies removes the copies that an earlier daemon has left. It returns at once.
 func (w *Worker) sweepCopies() {
@@ -72,17 +50,18 @@ func (m *moment) fromCopies(ctx context.Context) (done bool, err error) {
 		return false, m.giveUpCopies(ctx, err)
 	}
 	defer os.RemoveAll(top)
-	if err := m.copyInUse(ctx, top); err != nil {
+	err = whileRoom(ctx, top, func(ctx context.Context) error { return m.copyInUse(ctx, top) })
+	if err == nil {
+		err = checkCopyRoom(top, 0) // no task is paused in vain
+	}
+	if err != nil {
 		return false, m.giveUpCopies(ctx, err)
 	}
 	var at time.Time
 	var copyErr error
 	err = m.paused(ctx, func(ctx context.Context, now time.Time) error {
 		at = now
-		copyErr = m.each(ctx, func(ctx context.Context, s *source) error {
-			_, err := tree.Update(ctx, s.dir, s.copyIn(top), s.copied, true)
-			return err
-		})
+		copyErr = whileRoom(ctx, top, func(ctx context.Context) error { return m.updateCopies(ctx, top) })
 		return copyErr
 	})
 	switch {
@@ -93,7 +72,15 @@ func (m *moment) fromCopies(ctx context.Context) (done bool, err error) {
 	case err != nil:
 		return false, err
 	}
-	err = m.saveStill(ctx, at, func(s *source) string { return s.copyIn(top) })
+	err = whileRoom(ctx, top, func(ctx context.Context) error {
+		return m.saveStill(ctx, at, func(s *source) string { return s.copyIn(top) })
+	})
+	if err != nil {
+		m.discard(ctx)
+	}
+	if errors.Is(err, errNoRoom) {
+		return false, m.giveUpCopies(ctx, err)
+	}
 	return err == nil, err
 }
 
@@ -129,6 +116,14 @@ func (m *moment) copyInUse(ctx context.Context, top string) error {
 		if errors.Is(err, tree.ErrIncomplete) { // files may vanish meanwhile
 			return nil
 		}
+		return err
+	})
+}
+
+// updateCopies makes the copies equal to the volumes, whose writers are paused.
+func (m *moment) updateCopies(ctx context.Context, top string) error {
+	return m.each(ctx, func(ctx context.Context, s *source) error {
+		_, err := tree.Update(ctx, s.dir, s.copyIn(top), s.copied, true)
 		return err
 	})
 }

@@ -7,12 +7,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/tree"
 	"github.com/orch-dev/orch/pkg/wait"
 	"github.com/orch-dev/orch/tests/need"
 	"github.com/orch-dev/orch/tests/stores"
@@ -94,14 +96,23 @@ func TestBusyMirrorWithoutRoom(t *testing.T) {
 	grow := func(n *backupNode) {
 		n.must(os.Rename(n.volume("large", room)+"/file", n.path("mirror")+"/large"))
 	}
+	// The copy then fits, and leaves a tenth of the disk.
+	crowd := func(n *backupNode) {
+		free, err := tree.Free(filepath.Dir(n.worker.CopyDir))
+		n.must(errors.Join(err, os.Rename(n.volume("large", int(free-room/10))+"/file", n.path("mirror")+"/large")))
+	}
 	for name, c := range map[string]struct {
-		before, inPause func(*backupNode)
-		pauses          int
+		before, inCopy, inPause func(*backupNode)
+		pauses                  int
 	}{
+		"crowds the disk from the start": {before: crowd, pauses: 1},
+		"crowds the disk in the copy":    {inCopy: crowd, pauses: 1},
+		"crowds the disk in the pause":   {inPause: crowd, pauses: 2},
+
 		"from the start": {before: grow, pauses: 1},
 		"in the pause":   {inPause: grow, pauses: 2},
 		"beside another backup": {pauses: 1, before: func(n *backupNode) {
-			release, err := n.worker.copyRoom.reserve(filepath.Dir(n.worker.CopyDir), 16<<20)
+			release, err := n.worker.copyRoom.reserve(filepath.Dir(n.worker.CopyDir), 12<<20)
 			n.must(errors.Join(err, os.Rename(n.volume("large", 12<<20)+"/file", n.path("mirror")+"/large")))
 			n.t.Cleanup(release)
 		}},
@@ -120,11 +131,33 @@ func TestBusyMirrorWithoutRoom(t *testing.T) {
 				}
 				atPause = describeFiles(t, n.path("mirror"))
 			}
-			backups, uploadedInPause := n.takeAndWatch(func() {}, "mirror")
+			onStep := func() {}
+			if c.inCopy != nil {
+				onStep = sync.OnceFunc(func() { c.inCopy(n) })
+			}
+			backups, uploadedInPause := n.takeAndWatch(onStep, "mirror")
 			if diff := cmp.Diff(atPause, describeFiles(t, n.staged(backups[0]))); diff != "" || !uploadedInPause || n.pauses != c.pauses {
 				t.Errorf("uploaded in a pause: %v; %d pauses; %s", uploadedInPause, n.pauses, diff)
 			}
 		})
+	}
+}
+
+func TestWorkEndsWhenOthersFillTheDiskOfTheCopies(t *testing.T) {
+	t.Parallel()
+	dir := stores.Mount(t, "ext4", 32<<20)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	err := whileRoom(ctx, dir, func(ctx context.Context) error {
+		free, size, err := tree.Space(dir)
+		if err := errors.Join(err, os.WriteFile(dir+"/other", make([]byte, free-size/10), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		<-ctx.Done()
+		return ctx.Err()
+	})
+	if !errors.Is(err, errNoRoom) {
+		t.Errorf("the work ends with %v", err)
 	}
 }
 

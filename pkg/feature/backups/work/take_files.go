@@ -304,19 +304,18 @@ func (m *moment) fromClones(ctx context.Context) (done bool, err error) {
 		return false, err
 	}
 	err = m.saveStill(ctx, at, func(s *source) string { return filepath.Join(s.cloneDir(), restic.DataDir) })
-	return err == nil, err
-}
-
-// saveStill backs up the clones or copies that a pause has made.
-func (m *moment) saveStill(ctx context.Context, at time.Time, dirOf func(*source) string) error {
-	err := m.each(ctx, func(ctx context.Context, s *source) error {
-		// No parent: the inodes and ctimes of a clone or a copy say nothing about changes.
-		return m.save(ctx, s, pass{dir: dirOf(s), at: at})
-	})
 	if err != nil {
 		m.discard(ctx)
 	}
-	return err
+	return err == nil, err
+}
+
+// saveStill backs up the clones or copies that a pause has made. After an error, the caller discards the snapshots.
+func (m *moment) saveStill(ctx context.Context, at time.Time, dirOf func(*source) string) error {
+	return m.each(ctx, func(ctx context.Context, s *source) error {
+		// No parent: the inodes and ctimes of a clone or a copy say nothing about changes.
+		return m.save(ctx, s, pass{dir: dirOf(s), at: at})
+	})
 }
 
 // pauseFailure is the error of a pause that was given up.
