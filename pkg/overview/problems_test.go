@@ -53,6 +53,15 @@ func TestProblems(t *testing.T) {
 		"failures during a reboot": {missing(func(s *api.ServiceStatus) { s.Failures, s.Reboot.Displaced = 1, true }),
 			[]Problem{web("tasks-failing", "1/2", "its tasks fail")}},
 		"failures while a dependency reboots": {missing(func(s *api.ServiceStatus) { s.Failures, s.Reboot.LacksDependency = 1, true }), nil},
+		"a crash loop beside a task that waits for a reboot": {missing(func(s *api.ServiceStatus) { s.Unplaceable, s.Reboot.Displaced, s.CrashLoops = true, true, 1 }),
+			[]Problem{web("tasks-failing", "1/2", "its tasks fail again and again")}},
+		"a feature's problem behind a planned one": {func(c *Cluster) {
+			c.Services[0].Status.Reboot.LacksDependency = true
+			c.Found = []api.Problem{
+				{Kind: api.KindService, Name: "web", Code: api.ProblemReplicaEjected, Why: "web.1 hangs"},
+				{Kind: api.KindService, Name: "web", Code: api.ProblemRoute, Why: "a.test: expired"},
+			}
+		}, []Problem{web("route-broken", "2/2", "a.test: expired")}},
 		"an expired certificate during a reboot": {func(c *Cluster) {
 			missing(func(s *api.ServiceStatus) { s.Unplaceable, s.Reboot.Displaced = true, true })(c)
 			c.Found = []api.Problem{{Kind: api.KindService, Name: "web", Code: api.ProblemRoute, Why: "a.test: expired"}}

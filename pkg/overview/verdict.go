@@ -49,8 +49,7 @@ func Judge(s *api.ServiceEntry, c *Cluster) Verdict {
 		v.Cause, v.Code, v.Why, v.Do = CauseService, code, OneLine(why), adviceFor(s, code)
 	}
 	v.Planned = c.followsFromReboot(s, v.Code)
-	if f := c.foundIn(s); f != nil {
-		isPlanned := f.Planned || c.followsFromReboot(s, f.Code)
+	if f, isPlanned := c.foundIn(s); f != nil {
 		isWorse := v.Planned && !isPlanned
 		if v.Why == "" || isWorse || (v.Cause == CauseService && knowsMore(f, &s.Spec) && !isPlanned) {
 			v.Cause, v.Code, v.Why, v.Run = CauseService, f.Code, OneLine(f.Why), f.Run
@@ -109,12 +108,14 @@ func activity(status *api.ServiceStatus) (_ Standing, why string) {
 func taskProblem(s *api.ServiceEntry, c *Cluster, exited int) (code api.ProblemCode, why string) {
 	status := &s.Status
 	lacksTasks := status.Running+status.Completed < status.Desired && !status.Mode.Job()
+	// A task that waits for a reboot needs nobody, so the service's other problems come first.
+	hidesWorse := status.Reboot.Displaced && (status.CrashLoops > 0 || exited > 0)
 	switch {
 	case status.Update.Paused():
 		return api.ProblemUpdatePaused, cmp.Or(status.Reason, "its update is paused")
 	case !status.Converged && (status.Failures > 0 || status.GaveUp):
 		return api.ProblemTasksFailing, cmp.Or(status.Reason, "its tasks fail")
-	case !status.Converged && status.Unplaceable:
+	case !status.Converged && status.Unplaceable && !hidesWorse:
 		return api.ProblemNoNode, cmp.Or(status.Reason, "no node suits its tasks")
 	case status.CrashLoops > 0:
 		return api.ProblemTasksFailing, "its tasks fail again and again" + c.lastFailureOf(s.Spec.Name)
@@ -183,13 +184,19 @@ func Unpause(s *api.ServiceEntry) string {
 }
 
 // foundIn returns the first problem that a feature has found in a service; nil if there is none.
-func (c *Cluster) foundIn(s *api.ServiceEntry) *api.Problem {
+// Problems that a reboot explains come last.
+func (c *Cluster) foundIn(s *api.ServiceEntry) (found *api.Problem, isPlanned bool) {
 	for i := range c.Found {
-		if f := &c.Found[i]; f.Kind == api.KindService && f.Name == s.Spec.Name {
-			return f
+		f := &c.Found[i]
+		if f.Kind != api.KindService || f.Name != s.Spec.Name {
+			continue
 		}
+		if !f.Planned && !c.followsFromReboot(s, f.Code) {
+			return f, false
+		}
+		found = cmp.Or(found, f)
 	}
-	return nil
+	return found, found != nil
 }
 
 // knowsMore reports whether a feature's problem explains a service's state better than the core's problem.
