@@ -31,11 +31,22 @@ func (p Planned) Effects() map[api.ServiceID]api.RebootEffects {
 	}
 	dependencies := dependenciesIn(p.snap)
 	for id, svc := range p.snap.Services {
-		if slices.ContainsFunc(dependencies.of(svc.Spec.Name), func(name string) bool { return interrupted[name] }) {
+		lacks := slices.ContainsFunc(dependencies.of(svc.Spec.Name), func(name string) bool { return interrupted[name] })
+		if lacks && !p.failedBefore(id) {
 			effects[id] = api.RebootEffects{Displaced: effects[id].Displaced, LacksDependency: true}
 		}
 	}
 	return effects
+}
+
+// failedBefore reports whether a service had a crash loop of its own when one of the reboots began.
+func (p Planned) failedBefore(id api.ServiceID) bool {
+	for _, w := range p.windows {
+		if slices.Contains(w.Failing, id) {
+			return true
+		}
+	}
+	return false
 }
 
 // movedTask is a task that a reboot stops or replaces.

@@ -137,13 +137,22 @@ func previousTask(snap *api.Snapshot, t *api.Task) (previous *api.Task) {
 // brokenServices is lackingServices, and also has the services in a crash loop whose tasks happen to run.
 func brokenServices(snap *api.Snapshot, now time.Time) []string {
 	names := lackingServices(snap)
-	for id, tasks := range tasksByService(snap) {
-		if svc := snap.Services[id]; svc != nil && orchestrator.CrashLoops(svc, tasks, now) > 0 {
-			names = append(names, svc.Spec.Name)
-		}
+	for _, id := range loopingServices(snap, now) {
+		names = append(names, snap.Services[id].Spec.Name)
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// loopingServices returns the services with a slot in a crash loop, in order.
+func loopingServices(snap *api.Snapshot, now time.Time) (ids []api.ServiceID) {
+	for id, tasks := range tasksByService(snap) {
+		if svc := snap.Services[id]; svc != nil && orchestrator.CrashLoops(svc, tasks, now) > 0 {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
 }
 
 // lackingServices returns the names of the services with a slot whose newest task has failed, or does not serve yet.

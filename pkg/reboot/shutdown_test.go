@@ -13,11 +13,12 @@ import (
 // state has three managers.
 type state struct {
 	*api.Snapshot
-	t *testing.T
+	t   *testing.T
+	now time.Time
 }
 
 func newState(t *testing.T) *state {
-	s := &state{store.New().Snapshot(), t}
+	s := &state{Snapshot: store.New().Snapshot(), t: t}
 	changes := []api.Change{{Cluster: &api.Cluster{ID: "c", FounderFormat: api.NewestFormat, LeaseTimeout: api.DefaultLease}}}
 	for _, name := range []string{"n1", "n2", "n3"} {
 		changes = append(changes, api.Change{Node: &api.Node{
@@ -35,7 +36,7 @@ func (s *state) commit(changes []api.Change, err error) {
 		s.t.Fatal(err)
 	}
 	s.Snapshot = store.After(s.Snapshot, changes)
-	changes, _ = Step(s.Snapshot, time.Time{}, nil)
+	changes, _ = Step(s.Snapshot, s.now, nil)
 	s.Snapshot = store.After(s.Snapshot, changes)
 }
 

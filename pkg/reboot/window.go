@@ -29,7 +29,14 @@ type window struct {
 	Since time.Time `json:"since"` // of the stage
 	// Tasks ran on the node when the window began.
 	Tasks []formerTask `json:"tasks,omitempty"`
+	// Failing has the services that were in a crash loop when the window began, and not because of another reboot.
+	Failing []api.ServiceID `json:"failing,omitempty"`
+	// Repeats counts the shutdowns in a row that began within the window of the one before.
+	Repeats int `json:"repeats,omitempty"`
 }
+
+// loopFrom is the number of repeats from which a machine counts as being in a reboot loop. An upgrade may need two reboots.
+const loopFrom = 2
 
 // formerTask identifies a task, also after its deletion.
 type formerTask struct {
@@ -69,12 +76,31 @@ func nextWindow(snap *api.Snapshot, id api.NodeID, last *window, now time.Time) 
 	case last != nil && next == last.Stage:
 		return last
 	case last == nil, last.Stage == stageBack:
-		return &window{Stage: next, Since: now.UTC(), Tasks: runningOn(snap, id)}
+		return &window{
+			Stage: next, Since: now.UTC(),
+			Tasks: runningOn(snap, id), Failing: failingAnyway(snap, now), Repeats: repeatsAfter(snap, id, last, now),
+		}
 	case next == stageBack && last.isOverdue(now): // its problems were reported, and are mended only when they end
 		return nil
 	default:
-		return &window{Stage: next, Since: now.UTC(), Tasks: last.Tasks}
+		advanced := *last
+		advanced.Stage, advanced.Since = next, now.UTC()
+		return &advanced
 	}
+}
+
+// repeatsAfter returns Repeats for a new window. last may be nil. A turn of `orch cluster reboot` is never a repeat.
+func repeatsAfter(snap *api.Snapshot, id api.NodeID, last *window, now time.Time) int {
+	if last == nil || last.isOverdue(now) || PhaseOf(snap, id) == Taken {
+		return 0
+	}
+	return last.Repeats + 1
+}
+
+// failingAnyway returns the services in a crash loop that no reboot explains, in order.
+func failingAnyway(snap *api.Snapshot, now time.Time) []api.ServiceID {
+	effects := PlannedAt(snap, now).Effects()
+	return slices.DeleteFunc(loopingServices(snap, now), func(id api.ServiceID) bool { return effects[id].LacksDependency })
 }
 
 // stageOf returns the stage that a node's state calls for. It returns "" if the node has failed, or no reboot concerns it.
@@ -119,13 +145,14 @@ type Planned struct {
 	windows map[api.NodeID]*window
 }
 
-// PlannedAt returns the reboots that are within their limits. A turn whose command has ended is not among them.
+// PlannedAt returns the reboots that are within their limits. Neither a turn whose command has ended
+// nor a reboot loop is among them.
 func PlannedAt(snap *api.Snapshot, now time.Time) Planned {
 	p := Planned{snap: snap, now: now, windows: map[api.NodeID]*window{}}
 	all, _ := windowRecords.All(snap) // without the records, each problem counts
 	for id, w := range all {
 		isLeft := w.Stage == stageTaken && !isRunAlive(snap, now)
-		if !isLeft && !w.isOverdue(now) {
+		if !isLeft && !w.isOverdue(now) && w.Repeats < loopFrom {
 			p.windows[api.NodeID(id)] = w
 		}
 	}
