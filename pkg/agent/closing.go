@@ -35,7 +35,7 @@ func (r *taskRunner) closeEndpoint(t *api.Task) (closed bool) {
 	if r.agent.Now().Sub(r.closing.asked) >= confirmPatience {
 		return true
 	}
-	if _, confirmed := r.closedFor(t); confirmed && !r.clients.hasNewcomers() {
+	if closed, confirmed := r.closedFor(t); confirmed && (closed >= closePatience || !r.clients.hasNewcomers()) {
 		return true
 	}
 	r.again = pollInterval
@@ -68,10 +68,16 @@ func (r *taskRunner) isClosedInVain(t *api.Task) bool {
 	return closed >= closePatience
 }
 
-// openEndpoint withdraws the request.
-func (r *taskRunner) openEndpoint() {
-	r.closing = closing{}
-	r.reportClosing(0)
+// serveMeanwhile withdraws the request while something delays the stop signal. A task that listens no more would refuse
+// its clients: a hook or an earlier daemon's signal has ended its server, or the server was a sidecar.
+func (r *taskRunner) serveMeanwhile(t *api.Task, state api.ContainerState) {
+	if closedBySidecar := t.Endpoint.Closed && t.ClosedRound == 0; closedBySidecar {
+		r.closeEndpoint(t) // only its own request can be withdrawn
+	}
+	if r.isClosedInVain(t) && r.listensOnAnyPort(state) {
+		r.closing = closing{}
+		r.reportClosing(0)
+	}
 }
 
 func (r *taskRunner) reportClosing(round int) {

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"net/netip"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -87,6 +88,89 @@ func TestLastClientsOutlastTheGracePeriod(t *testing.T) {
 		expectAfter(t, time.Second, m, c, 1, false)
 		m.setOpen(1)
 		expectAfter(t, 200*time.Millisecond, m, c, 1, true)
+	})
+}
+
+// Callers of the task's own address, and the clients of older nodes, come although the endpoint is closed.
+func TestDirectCallersDoNotProlongTheWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine()
+		m.traffic = func() []api.Connection { // a new one in every second
+			client := netip.AddrPortFrom(netip.MustParseAddr("192.0.2.9"), uint16(time.Now().Unix()))
+			return []api.Connection{{ID: api.ConnectionID{Client: client, Port: 80}, In: api.Flow{Bytes: 100, Packets: 1}}}
+		}
+		c := lastTask(t, m, func(s *api.TaskSpec) { s.StopGrace = 10 * time.Second })
+		expectAfter(t, 10*time.Second, m, c, 1, false)
+		c.confirmClosing()
+		expectAfter(t, closePatience+time.Second, m, c, 1, true)
+	})
+}
+
+// The earlier daemon has sent the signal. The server listens no more, and finishes a request.
+func TestEndpointStaysClosedAfterARestartOfTheDaemon(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, c := newMachine(), newCluster()
+		c.snap.Services["s"].Spec.Replicas = 1
+		stop := run(t, m, c)
+		task := assigned("a", "n1")
+		task.Spec.StopGrace = time.Hour
+		c.put(task)
+		reaches(t, c, "a", api.TaskRunning)
+		stop()
+		m.open, m.listeners = 1, nil
+		c.edit("a", func(t *api.Task) {
+			t.Desired, t.Endpoint.State, t.Followed = api.DesiredStop, api.EndpointDraining, true
+			t.Status.Closing, t.ClosedRound, t.Endpoint.Closed = 1, 1, true
+		})
+		run(t, m, c)
+		expectAfter(t, 10*time.Second, m, c, 1, false)
+	})
+}
+
+// A client that came during pre_stop delays the signal. New clients are served meanwhile, and the grace period still ends.
+func TestRequestOutlastsPreStop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine()
+		c := lastTask(t, m, func(s *api.TaskSpec) { s.StopGrace, s.Hooks = time.Minute, &api.Hooks{PreStop: hookList("7s")} })
+		expectAfter(t, time.Second, m, c, 1, false)
+		c.confirmClosing()
+		expectAfter(t, 4*time.Second, m, c, 0, false)
+		m.setOpen(1)
+		expectAfter(t, 5*time.Second, m, c, 2, false)
+		c.confirmClosing()
+		expectAfter(t, 5*time.Second, m, c, 0, false)
+		expectAfter(t, 50*time.Second, m, c, 0, false)
+		expectAfter(t, 3*time.Second, m, c, 3, false)
+		c.confirmClosing()
+		expectAfter(t, 2*time.Second, m, c, 3, true)
+	})
+}
+
+// A sidecar has had the endpoint closed, and has ended. A connection delays the signal of its owner.
+func TestOwnerServesAfterItsSidecar(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMachine()
+		m.open = 1
+		c := lastTask(t, m, func(*api.TaskSpec) {})
+		c.edit("a", func(t *api.Task) { t.Endpoint.Closed = true })
+		expectAfter(t, time.Second, m, c, 1, false)
+		c.confirmClosing()
+		expectAfter(t, 5*time.Second, m, c, 0, false)
+	})
+}
+
+// post_start may form the group, as rs.initiate does in MongoDB.
+func TestSuccessorAwaitsPeersInPostStart(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, c := newMachine(), newCluster()
+		run(t, m, c)
+		task := assigned("a", "n1")
+		task.Successor, task.Spec.Hooks = true, &api.Hooks{PostStart: hookList("1m")}
+		c.put(task)
+		time.Sleep(peersAfter + time.Second)
+		if status := c.status("a"); !status.AwaitsPeers {
+			t.Errorf("peers do not reach the task: %+v", status)
+		}
 	})
 }
 

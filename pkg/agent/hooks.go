@@ -18,8 +18,9 @@ const (
 // hookRun is the progress of a list of hooks, as far as this process knows. The runtime remembers more.
 type hookRun struct {
 	began   time.Time
-	next    int    // index of the first hook that has not succeeded
-	failure string // for the user; the rest of the list does not run
+	took    time.Duration // set for pre_stop, once it has ended
+	next    int           // index of the first hook that has not succeeded
+	failure string        // for the user; the rest of the list does not run
 }
 
 // runHooks advances a list of hooks without waiting for one. It reports whether the list has ended. Key is the
@@ -55,7 +56,7 @@ func (r *taskRunner) postStart(ctx context.Context, t *api.Task, state api.Conta
 		return false, err
 	case !ended:
 		if r.status.State != api.TaskRunning {
-			r.report(api.TaskStatus{State: api.TaskStarting, ContainerID: state.ContainerID})
+			r.report(api.TaskStatus{State: api.TaskStarting, ContainerID: state.ContainerID, AwaitsPeers: r.awaitsPeers(t, state)})
 		}
 		return false, nil
 	case r.started.failure != "":

@@ -111,7 +111,7 @@ func (r *taskRunner) awaitsPeers(t *api.Task, state api.ContainerState) bool {
 	if r.startup.listening.IsZero() && r.listensOnAnyPort(state) {
 		r.startup.listening = r.agent.Now()
 	}
-	if r.age() < api.MaxClientWait { // later no client waits any more
+	if r.starting.IsZero() || r.age() < api.MaxClientWait { // post_start is no part of the age; later no client waits
 		r.again = min(cmp.Or(r.again, maxListen), maxListen)
 	}
 	return !r.startup.listening.IsZero() && r.agent.Now().Sub(r.startup.listening) >= peersAfter

@@ -85,17 +85,21 @@ func (r *taskRunner) prepareSignal(ctx context.Context, t *api.Task, state api.C
 		}
 	}
 	if ended, err := r.preStop(ctx, t); !ended {
-		if r.isClosedInVain(t) && r.listensOnAnyPort(state) {
-			r.openEndpoint()
-		}
+		r.serveMeanwhile(t, state)
 		return false, err
+	}
+	if r.stopped.took == 0 && !r.stopped.began.IsZero() {
+		r.stopped.took = r.agent.Now().Sub(r.stopped.began)
+	}
+	if r.noPause && r.awaitClients(t, state) {
+		return false, nil
 	}
 	return r.closeEndpoint(t), nil
 }
 
 // graceLeft returns how long connections may still delay the stop signal. pre_stop has its own time.
 func (r *taskRunner) graceLeft(t *api.Task) time.Duration {
-	return t.Spec.StopGrace - cmp.Or(r.stopped.began, r.agent.Now()).Sub(r.stopping)
+	return t.Spec.StopGrace + r.stopped.took - r.agent.Now().Sub(r.stopping)
 }
 
 // awaitClients reports whether open connections delay the stop signal. It then arranges for another step.
@@ -104,9 +108,7 @@ func (r *taskRunner) awaitClients(t *api.Task, state api.ContainerState) bool {
 	if awaited == "" || left <= r.pauseTime(t) {
 		return false
 	}
-	if r.isClosedInVain(t) {
-		r.openEndpoint()
-	}
+	r.serveMeanwhile(t, state)
 	r.tell(t, state, awaited)
 	r.again = r.nextLook(left)
 	return true
@@ -123,7 +125,7 @@ func (r *taskRunner) sendSignal(ctx context.Context, t *api.Task, state api.Cont
 		return sent
 	})
 	if !sent {
-		r.again = pollInterval
+		r.noPause, r.again = true, pollInterval
 	}
 	return sent, err
 }
@@ -225,7 +227,7 @@ func (r *taskRunner) awaitPause(ctx context.Context, t *api.Task, state api.Cont
 		case err != nil || ctx.Err() != nil:
 			r.agent.Log.Info("the grace period ended: stopping a task while clients wait for responses", "task", r.id, "err", err)
 			return true
-		case r.stopped.began.IsZero() && r.isClosedInVain(t):
+		case r.isClosedInVain(t):
 			return false
 		}
 		r.watchClients(t, state)

@@ -38,6 +38,7 @@ type taskRunner struct {
 	stopping time.Time     // first attempt to stop the task
 	clients  watch         // its connections while it stops
 	closing  closing
+	noPause  bool      // awaitPause has given up, so connections are awaited after pre_stop too
 	told     time.Time // last report of what the stop waits for
 	volumes  *string   // the container's anonymous volumes; nil while unknown
 	exposed  uint16    // the container's ExposedPort; 0 while unknown
