@@ -70,7 +70,7 @@ type Task struct {
 	Moving string `json:"moving,omitempty"`
 
 	// Successor is set if new clients may wait for this task: its slot has served before, and is in no crash loop.
-	// Followed is set if the task was told to end, and its slot gets another. Older leaders set neither.
+	// Followed is set if the task ends, and its slot has yet to get another. Older leaders set neither.
 	Successor bool `json:"successor,omitempty"`
 	Followed  bool `json:"followed,omitempty"`
 	// ClosedRound repeats Status.Closing once every live node has the closed endpoint in its kernel.

@@ -12,7 +12,8 @@ type rank int
 
 const (
 	rankReady    rank = iota
-	rankDraining      // serves until it stops
+	rankDraining      // serves until its endpoint is closed
+	rankLeaving       // drains without being followed, so its stop signal comes unannounced
 	rankStarting
 	rankAbsent   // may still serve: see api.Task.Absent
 	rankClosed   // see api.Endpoint
@@ -27,8 +28,10 @@ func rankOf(t *api.Task) rank {
 		return rankReady
 	case t.Endpoint.State == api.EndpointDraining && t.Endpoint.Closed:
 		return rankClosed
-	case t.Endpoint.State == api.EndpointDraining:
+	case t.Endpoint.State == api.EndpointDraining && t.Followed:
 		return rankDraining
+	case t.Endpoint.State == api.EndpointDraining:
+		return rankLeaving
 	case t.Desired == api.DesiredStop:
 		return rankStopping
 	}

@@ -55,7 +55,7 @@ func takeClients(view *api.Snapshot, tasks []*api.Task, way Way) bool {
 		switch rankOf(t) {
 		case rankStarting:
 			return !t.Successor || t.Status.AwaitsPeers
-		case rankClosed, rankStopping:
+		case rankLeaving, rankClosed, rankStopping:
 			return false
 		}
 		return true
@@ -68,12 +68,14 @@ func promises(view *api.Snapshot, svc *api.Service, t *api.Task, way Way) bool {
 		return false
 	}
 	switch {
-	case t.Desired == api.DesiredRemove, t.Absent(): // the leader has created a successor, or there is none
+	case t.Absent(): // the leader has created a successor, or there is none
 		return false
 	case t.Desired != api.DesiredRun:
 		return t.Followed && (way != ByHostPort || !isDrained(view.Nodes[t.NodeID]))
 	case t.Status.State.Terminal(), t.Endpoint.State == api.EndpointGone: // the leader has yet to notice
 		return restarts(svc, t)
+	case serves(t) && view.Nodes[t.NodeID] == nil: // its node was removed
+		return true
 	}
 	return t.Successor && t.Endpoint.State == api.EndpointPending && !t.IsRefused()
 }
@@ -93,13 +95,18 @@ func restarts(svc *api.Service, t *api.Task) bool {
 }
 
 // holdsRequests reports whether requests wait although no successor is on its way: for the first task of a slot, for a
-// task whose machine may return, and for a ready task that refuses them during an update.
+// task whose machine may return, and for a task that refuses them or drains during an update. An older leader does not
+// say whether a draining task is followed.
 func holdsRequests(view *api.Snapshot, svc *api.Service, tasks []*api.Task) bool {
 	return slices.ContainsFunc(tasks, func(t *api.Task) bool {
 		switch {
 		case t.Absent():
 			return isLive(view, t)
-		case t.Desired != api.DesiredRun, t.Status.State.Terminal(), t.Endpoint.State == api.EndpointGone:
+		case t.Desired == api.DesiredRemove:
+			return false
+		case t.Desired != api.DesiredRun:
+			return svc.Update.Running()
+		case t.Status.State.Terminal(), t.Endpoint.State == api.EndpointGone:
 			return false
 		case t.Endpoint.State == api.EndpointReady:
 			return svc.Update.Running()

@@ -93,6 +93,9 @@ func (p *planner) cleanUp(t *task, node *api.Node) {
 		e := t.edit()
 		e.Desired, e.EndedAt = api.DesiredRemove, p.Now
 	}
+	if t.Followed { // this plan creates the successor: but see deferSuccessors
+		t.edit().Followed = false
+	}
 }
 
 // mayStillServe reports whether an orphaned task may have clients. Perhaps only its node's daemon is down, and the

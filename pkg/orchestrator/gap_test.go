@@ -24,7 +24,10 @@ func (c *cluster) newestTask() *api.Task {
 // refusesClients reports whether a new client of db's port would neither wait nor get a task that serves.
 func (c *cluster) refusesClients() bool {
 	tasks := api.Sorted(c.snap.Tasks)
-	serves := func(t *api.Task) bool { return network.MayServe(c.snap, t) && !t.Endpoint.Closed }
+	serves := func(t *api.Task) bool {
+		mayHaveSignal := t.Endpoint.Closed || (t.Desired == api.DesiredStop && !t.Followed)
+		return network.MayServe(c.snap, t) && !mayHaveSignal
+	}
 	return !slices.ContainsFunc(tasks, serves) && network.ClientWait(c.snap, c.snap.Services["db"], tasks, network.ByPort) == 0
 }
 
@@ -47,27 +50,98 @@ func crash(c *cluster) {
 }
 
 func TestNoStateOfAReplacementRefusesClients(t *testing.T) {
-	for name, begin := range map[string]func(*cluster){
-		"update": func(c *cluster) { c.service("db", func(s *api.ServiceSpec) { s.Task.Image = "v2" }) },
-		"drain": func(c *cluster) {
-			c.changeNode(c.newestTask().NodeID, func(n *api.Node) { n.Availability = api.AvailabilityDrain })
-		},
-		"crash": crash,
-		"lost node": func(c *cluster) {
-			c.changeNode(c.newestTask().NodeID, func(n *api.Node) { n.State, n.Absence = api.NodeDown, api.AbsenceMachine })
-		},
+	update := func(change func(*api.ServiceSpec)) func(*cluster) {
+		return func(c *cluster) { c.service("db", change) }
+	}
+	drain := func(c *cluster) {
+		c.changeNode(c.newestTask().NodeID, func(n *api.Node) { n.Availability = api.AvailabilityDrain })
+	}
+	lose := func(c *cluster) {
+		c.changeNode(c.newestTask().NodeID, func(n *api.Node) { n.State, n.Absence = api.NodeDown, api.AbsenceMachine })
+	}
+	remove := func(c *cluster) {
+		c.commit([]api.Change{{Node: c.snap.Nodes[c.newestTask().NodeID], Delete: true}})
+	}
+	singleton := func(s *api.ServiceSpec) { s.Task.Singleton = true }
+	globalOn := func(hostname string) func(*api.ServiceSpec) {
+		return func(s *api.ServiceSpec) {
+			s.Mode, s.Replicas, s.Placement.Constraints = api.ModeGlobal, 0, []api.Constraint{{Key: "node.hostname", Op: api.OpEqual, Value: hostname}}
+		}
+	}
+	for name, tt := range map[string]struct {
+		spec  func(*api.ServiceSpec)
+		begin func(*cluster)
+	}{
+		"update":                   {nil, update(toV2)},
+		"update with a volume":     {database, update(toV2)},
+		"update of a singleton":    {singleton, update(toV2)},
+		"update and scaling down":  {func(s *api.ServiceSpec) { s.Replicas = 2 }, update(func(s *api.ServiceSpec) { s.Replicas, s.Task.Image = 1, "v2" })},
+		"update that rolls back":   {nil, update(func(s *api.ServiceSpec) { s.Task.Image, s.Update.FailureAction = "broken", api.FailureRollback })},
+		"change of the mode":       {nil, update(func(s *api.ServiceSpec) { globalOn("host1")(s); toV2(s) })},
+		"change to replicas":       {globalOn("host0"), update(func(s *api.ServiceSpec) { s.Mode, s.Replicas, s.Task.Image = api.ModeReplicated, 1, "v2" })},
+		"move of a global service": {globalOn("host0"), update(globalOn("host1"))},
+		"restart":                  {nil, func(c *cluster) { c.restartTask(c.newestTask()) }},
+		"drain":                    {nil, drain},
+		"drain of a singleton":     {singleton, drain},
+		"crash":                    {nil, crash},
+		"crash of a singleton":     {singleton, crash},
+		"lost node":                {nil, lose},
+		"removed node":             {nil, remove},
 	} {
-		c := servingDatabase(nil)
+		c := servingDatabase(tt.spec)
 		old := c.newestTask().ID
-		begin(c)
+		tt.begin(c)
 		check := func() {
 			if c.refusesClients() {
 				t.Errorf("%s: clients are refused at index %d", name, c.snap.Index)
 			}
 		}
+		next := func(t *api.Task) (api.TaskStatus, bool) {
+			if t.Spec.Image == "broken" && t.Status.State == api.TaskStarting {
+				return api.TaskStatus{State: api.TaskFailed, ExitCode: 1}, true
+			}
+			return c.withClosing(t)
+		}
 		check()
-		if !c.settleWith(check, c.withClosing) || c.serving("db") != 1 || c.newestTask().ID == old {
+		if !c.settleWith(check, next) || c.serving("db") != 1 || c.newestTask().ID == old {
 			t.Errorf("%s: no new task serves", name)
+		}
+	}
+}
+
+// A sidecar stops first, and may be the server. So the endpoint stays closed until the node of its owner opens it.
+func TestOwnerOpensTheEndpointAfterItsSidecar(t *testing.T) {
+	c := newCluster(1)
+	c.changeNode("n0", func(n *api.Node) { n.Info.NetworkModes = true })
+	c.service("db", nil)
+	c.settle(func() {})
+	owner := c.newestTask().ID
+	c.service("logs", func(s *api.ServiceSpec) {
+		s.Networks, s.EndpointMode, s.Task.NetworkMode = nil, api.EndpointNone, api.NetworkOf("blog_db")
+	})
+	c.settle(func() {})
+	c.service("db", toV2)
+	for _, step := range []struct {
+		round  int
+		closed bool
+	}{{0, true}, {1, true}, {0, false}, {2, true}} {
+		for range 20 {
+			for _, t := range api.Sorted(c.snap.Tasks) {
+				status, moves := c.next(t)
+				if t.ID == owner && t.Desired == api.DesiredStop {
+					status.State, status.Closing = api.TaskRunning, step.round
+				} else if t.Desired == api.DesiredStop {
+					status.Closing = 1
+				}
+				if moves {
+					c.report(t.ID, status)
+				}
+			}
+			c.ackAll()
+			c.step()
+		}
+		if got := c.snap.Tasks[owner].Endpoint; got.Closed != step.closed {
+			t.Fatalf("after the owner's round %d: %+v", step.round, got)
 		}
 	}
 }

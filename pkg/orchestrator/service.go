@@ -21,13 +21,16 @@ func (p *planner) reconcile(stored *api.Service, tasks []*task) {
 	svc = p.stopIfFailed(svc, wanted)
 	if svc.Update.IsRollback() != stored.Update.IsRollback() {
 		p.services = append(p.services, svc)
+		p.deferSuccessors(wanted)
 		return // the rollback needs a SpecVersion from the store first
 	}
 	if next := p.promote(svc, wanted, tasks); next != svc {
 		p.services = append(p.services, next)
+		p.deferSuccessors(wanted)
 		return // the next plan tries out the replacements
 	}
 	p.retireSurplus(svc, p.withoutLastServing(svc, wanted, surplus))
+	p.inheritClients(wanted, surplus)
 	onHold := p.hold(svc, wanted, tasks)
 	for _, s := range wanted {
 		p.explainStay(s)

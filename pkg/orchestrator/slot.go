@@ -14,6 +14,8 @@ type slot struct {
 	frozen bool // the slot's node takes no new tasks, but keeps the present one
 	wait   wait
 
+	inherits bool // the slot gets the clients of a task that is not among its own
+
 	// Set by foresee.
 	old         *task        // serves until it is replaced, and its successor has no node yet; nil: none
 	next        api.Prospect // of that successor
@@ -153,6 +155,8 @@ func (p *planner) slots(svc *api.Service, tasks []*task) (wanted, surplus []*slo
 		if !t.deleted {
 			s := at(t.SlotKey())
 			s.tasks = append(s.tasks, t)
+		} else if s := all[t.SlotKey()]; s != nil && hasClients(t) { // its node was removed
+			s.inherits = true
 		}
 	}
 	for _, key := range keys[len(wanted):] {
