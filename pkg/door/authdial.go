@@ -16,10 +16,11 @@ type authDialer struct {
 }
 
 func (d *authDialer) dial(ctx context.Context, network, to string) (net.Conn, error) {
+	dialer := net.Dialer{Timeout: 5 * time.Second}
 	if _, port, err := net.SplitHostPort(to); err == nil && d.fixed.IsValid() {
 		to = net.JoinHostPort(d.fixed.String(), port)
+		dialer.Timeout = authTimeout // a virtual IP lets its clients wait for the next task
 	}
-	dialer := net.Dialer{Timeout: 5 * time.Second}
 	conn, err := dialer.DialContext(ctx, network, to)
 	if err == nil {
 		d.last.Store(new(conn.RemoteAddr().String()))
