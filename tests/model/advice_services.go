@@ -25,7 +25,6 @@ func (s *step) mendService(p overview.Problem) {
 		func() { s.fixService(p.Name) },
 		func() { s.fixVolumes(p.Name) },
 		func() { s.fixStack(p.Name) },
-		func() { s.scaleForRoute(p) },
 		s.fixAll,
 		func() { s.fixVolumes(p.Name) },
 		s.fixAll,
@@ -169,14 +168,6 @@ func (w *world) hasGivenUp(svc *api.Service) bool {
 	}
 	hasTriggers := svc.Spec.Job != nil || svc.Spec.OnAddressChange != nil
 	return !hasTriggers && slices.ContainsFunc(slotsOf(w.state, svc), hasFailed)
-}
-
-// scaleForRoute gives a task to a service that has a host name and no replica.
-func (s *step) scaleForRoute(p overview.Problem) {
-	svc := s.state.ServiceByName(p.Name)
-	if p.Code == api.ProblemRoute && svc != nil && len(slotsOf(s.state, svc)) == 0 {
-		s.orch("service scale --detach %s=1", p.Name)
-	}
 }
 
 // fixVolumes helps the tasks of a service that wait for a volume, as `orch why` advises. It gives up a volume whose node

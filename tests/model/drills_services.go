@@ -76,7 +76,6 @@ var serviceDrills = []drill{
 		d.followCommand("orch service rollback")
 		d.expectRunning("shop_web", "app:1")
 	}},
-	{code: api.ProblemRoute, name: "start a task", run: mendsShop(func(_ *composeFile, web *composeService) { web.route, web.replicas = plainRoute, 0 })},
 	{code: api.ProblemRoute, name: "make an entrance", run: func(d drilling) {
 		d.mustSucceed(d.deploy(d.anyDoor(), shopWith(withRoute)))
 		d.closeEntrances()

@@ -8,9 +8,14 @@ import (
 	"github.com/orch-dev/orch/pkg/find"
 )
 
-// problems returns the first problem of each service's host names.
+// problems returns the first problem of each service's host names. A service that was stopped on purpose has none.
 func problems(snap *api.Snapshot, now time.Time, mismatches *mismatchFinder) (list []api.Problem) {
 	seen := make(map[string]bool)
+	for _, svc := range snap.Services {
+		if isStopped(svc) {
+			seen[svc.Spec.Name] = true
+		}
+	}
 	for _, r := range ListRoutes(snap, now) {
 		if r.Problem != "" && !seen[r.Service] {
 			seen[r.Service] = true

@@ -78,7 +78,7 @@ func (l *routeLister) entry(svc *api.Service, route *api.HTTPRoute, host string)
 		entry.Problem = "closed, because " + why
 	}
 	if entry.Problem == "" && task == nil {
-		entry.Problem = fmt.Sprintf("no task of %s is ready: see `orch why %s`", svc.Spec.Name, svc.Spec.Name)
+		entry.Problem = lacksTask(svc)
 	}
 	if entry.Problem == "" && route.Auth != "" && l.secrets[route.Auth] == nil {
 		entry.Problem = missingSecret(route.Auth)
@@ -92,6 +92,19 @@ func (l *routeLister) entry(svc *api.Service, route *api.HTTPRoute, host string)
 	}
 	entry.Problem = cmp.Or(entry.Problem, problem)
 	return entry
+}
+
+// lacksTask says why a service without a ready task answers no request.
+func lacksTask(svc *api.Service) string {
+	if isStopped(svc) {
+		return fmt.Sprintf("%[1]s has no replicas, so requests get the status 503; `orch service scale %[1]s=1` starts it", svc.Spec.Name)
+	}
+	return fmt.Sprintf("no task of %[1]s is ready: see `orch why %[1]s`", svc.Spec.Name)
+}
+
+// isStopped reports whether a user has scaled a service to 0.
+func isStopped(svc *api.Service) bool {
+	return svc.Spec.Mode == api.ModeReplicated && svc.Spec.Replicas == 0
 }
 
 // closedHost says why a closed route for the whole host name takes the requests of a route, or "".

@@ -136,3 +136,22 @@ func TestRouteBelowClosedHost(t *testing.T) {
 		}
 	}
 }
+
+// Scaling to 0 is how users stop a service. It wakes nobody, and only the list of host names tells of it.
+func TestStoppedServiceIsNoProblem(t *testing.T) {
+	for replicas, want := range []string{"web has no replicas, so requests get the status 503; `orch service scale web=1` starts it", "no task of web is ready: see `orch why web`"} {
+		web := api.ServiceSpec{Name: "web", Mode: api.ModeReplicated, Replicas: replicas, HTTP: []api.HTTPRoute{{Host: "web.example", Plain: true}}}
+		snap := (&api.Snapshot{}).With([]api.Change{
+			{Cluster: &api.Cluster{}},
+			{Service: &api.Service{ID: "web", Spec: web}},
+			{Service: &api.Service{ID: "door", Spec: api.ServiceSpec{Name: api.DoorServiceName}}},
+			{Task: &api.Task{ID: "d", ServiceID: "door", Status: api.TaskStatus{State: api.TaskRunning}, Endpoint: api.Endpoint{State: api.EndpointReady}}},
+		})
+		if got := ListRoutes(snap, time.Time{})[0].Problem; got != want {
+			t.Errorf("with %d replicas: %s", replicas, got)
+		}
+		if found := problems(snap, time.Time{}, new(mismatchFinder)); len(found) != replicas {
+			t.Errorf("with %d replicas: %+v", replicas, found)
+		}
+	}
+}
