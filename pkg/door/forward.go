@@ -108,6 +108,9 @@ func (f *forwarder) RoundTrip(r *http.Request) (*http.Response, error) {
 			e.held = time.Since(c.waits)
 		}
 		if err != nil {
+			if c.target != nil && c.target.draining.Err() != nil { // the request has failed for lack of a successor
+				e.tried = ""
+			}
 			if refusal != nil {
 				err = fmt.Errorf("%w: %w", err, refusal)
 			}

@@ -87,3 +87,25 @@ func TestResponsesTakeNoMemory(t *testing.T) {
 		t.Error("the counters are still there")
 	}
 }
+
+// A request that waits in vain says nothing about the task that has left meanwhile.
+func TestWaitInVainBlamesNoTask(t *testing.T) {
+	f := start(t)
+	plan := planFor(deadTask(t, "lost"))
+	plan.Services[0].Updating = true
+	f.apply(plan)
+	var client sync.WaitGroup
+	client.Go(func() { get(t, f.client(), "https://example.com/") })
+	eventually(t, func() bool { return f.pools[poolKey{service: "web", port: 80}].waiting.Load() == 1 })
+	f.apply(planFor())
+	client.Wait()
+	f.stop()
+	f.wait()
+	errors := map[api.TaskID]uint64{}
+	for _, r := range f.responses.take() {
+		errors[r.Task] = r.Errors
+	}
+	if diff := cmp.Diff(map[api.TaskID]uint64{"": 1, "lost": 0}, errors); diff != "" {
+		t.Errorf("errors by task (-want +got):\n%s", diff)
+	}
+}
