@@ -29,7 +29,7 @@ type Agent struct {
 
 	attached sync.Map // TaskID -> the namespace in which this process has set up the task's interface
 
-	silentMachines cell[map[api.NodeID]bool] // see watchMachines
+	silentMachines cell[map[api.NodeID]time.Duration] // see watchMachines
 
 	halted, runnersEnded cell[bool] // see Halt
 

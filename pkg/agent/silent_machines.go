@@ -11,21 +11,25 @@ import (
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
-// machineInterval is the pause between two probes of a machine that seems to be away.
-const machineInterval = time.Second
+const (
+	// machineInterval is the pause between two probes of a machine that seems to be away.
+	machineInterval = time.Second
+	// leastSilence is the shortest silence that counts. A single lost probe is none.
+	leastSilence = 2 * time.Second
+)
 
-// watchMachines finds the machines that have not answered this node for api.SilencePatience. Each node decides that for
-// its own clients, so no leader is needed.
+// watchMachines measures how long other machines have not answered this node. Each node decides that for its own
+// clients, so no leader is needed.
 func (a *Agent) watchMachines(ctx context.Context) {
 	var since map[api.NodeID]time.Time // of the first probe without an answer
 	for a.Probe != nil && ctx.Err() == nil {
 		now, changed := a.shown.Get()
 		doubtful := doubtfulNodes(now, a.Node)
 		since = a.probeMachines(ctx, doubtful, since)
-		silent := map[api.NodeID]bool{}
+		silent := map[api.NodeID]time.Duration{}
 		for id, at := range since {
-			if a.Now().Sub(at) >= api.SilencePatience {
-				silent[id] = true
+			if silence := a.Now().Sub(at); silence >= leastSilence {
+				silent[id] = min(silence, api.SilencePatience)
 			}
 		}
 		if before, _ := a.silentMachines.Get(); !maps.Equal(before, silent) {
@@ -82,12 +86,12 @@ func (a *Agent) probeMachines(ctx context.Context, nodes []*api.Node, before map
 
 // withSilence marks the silent machines in this node's view. A machine that has returned is not silent, even before the
 // next probe.
-func withSilence(view *api.Snapshot, silent, suspects map[api.NodeID]bool) []api.Change {
+func withSilence(view *api.Snapshot, silent map[api.NodeID]time.Duration, suspects map[api.NodeID]bool) []api.Change {
 	var changes []api.Change
-	for id := range silent {
+	for id, silence := range silent {
 		if n := view.Nodes[id]; n != nil && isDoubtful(n, suspects) {
 			marked := *n
-			marked.Absence = api.AbsenceSilence
+			marked.Silence = silence
 			changes = append(changes, api.Change{Node: &marked})
 		}
 	}

@@ -13,9 +13,6 @@ const (
 	AbsenceDaemonLong Absence = "daemon-long"
 	// AbsenceMachine means that the whole machine has been silent for less than MachinePatience.
 	AbsenceMachine Absence = "machine"
-	// AbsenceSilence means that the machine has answered no probe of another node for SilencePatience. It is never
-	// stored. That other node sets it in its own view, whatever the leader knows.
-	AbsenceSilence Absence = "silence"
 )
 
 const (
@@ -23,6 +20,7 @@ const (
 	// waits as long for nodes that fell silent together: see Node.IsAwaited.
 	DaemonPatience = 30 * time.Second
 	// SilencePatience is how long new clients are still sent to a silent machine, if no other one has a task for them.
+	// A shorter ClientWait takes its place.
 	SilencePatience = 30 * time.Second
 	// MachinePatience is how long open connections wait for the absent tasks of a silent machine. They are reset then.
 	MachinePatience = 3 * time.Minute

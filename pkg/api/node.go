@@ -49,6 +49,10 @@ type Node struct {
 	APIPort    uint16     `json:"apiPort"`    // TCP, shared with Raft
 	GossipPort uint16     `json:"gossipPort"` // TCP and UDP
 
+	// Silence is how long the machine has answered no probe of another node, up to SilencePatience. It is never stored:
+	// that other node sets it in its own view, whatever the leader knows.
+	Silence time.Duration `json:"-"`
+
 	// Rebalance: the node has just joined or returned, or the operator asked for it. Tasks of
 	// unevenly spread services move to it.
 	Rebalance bool `json:"rebalance,omitempty"`

@@ -37,8 +37,11 @@ func ClientWait(view *api.Snapshot, svc *api.Service, tasks []*api.Task, way Way
 
 // IsSilent reports whether a task gets no new clients, because its machine has been silent for too long.
 func IsSilent(view *api.Snapshot, t *api.Task) bool {
-	node := view.Nodes[t.NodeID]
-	return node != nil && node.Absence == api.AbsenceSilence
+	node, svc := view.Nodes[t.NodeID], view.Services[t.ServiceID]
+	if node == nil || svc == nil || node.Silence == 0 {
+		return false
+	}
+	return node.Silence >= min(api.SilencePatience, svc.Spec.Balance.ClientWait.Limit())
 }
 
 // takeClients reports whether the tasks that a frontend would give a new connection to should get it now.

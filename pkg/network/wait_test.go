@@ -92,7 +92,13 @@ func TestWaitOrRefuse(t *testing.T) {
 	spec := func(change func(*api.ServiceSpec)) func(*api.Snapshot) {
 		return func(snap *api.Snapshot) { change(&snap.Services["web"].Spec) }
 	}
-	silence := func(snap *api.Snapshot) { snap.Nodes["c"].Absence = api.AbsenceSilence }
+	silence := func(snap *api.Snapshot) { snap.Nodes["c"].Silence = api.SilencePatience }
+	briefSilence := func(wait api.ClientWait) func(*api.Snapshot) {
+		return func(snap *api.Snapshot) {
+			snap.Nodes["c"].Silence = 5 * time.Second
+			snap.Services["web"].Spec.Balance.ClientWait = wait
+		}
+	}
 	for _, tt := range []struct {
 		name  string
 		snap  *api.Snapshot
@@ -133,6 +139,9 @@ func TestWaitOrRefuse(t *testing.T) {
 		{"a drained task waits for its own machine", oneReplica(oldTask(draining, in(api.TaskShutdown))), nil, allRefused},
 		{"the machine is silent", oneReplica(oldTask(absent), newTask(successor, pendingFor(api.ReasonNoNode))), silence, allRefused},
 		{"the machine is silent, and there is no leader", oneReplica(oldTask(on("c"))), silence, allRefused},
+		{"a brief silence", oneReplica(oldTask(absent)), briefSilence(0), "old refused old waits"},
+		{"a brief silence, and the wait is as brief", oneReplica(oldTask(absent)), briefSilence(api.ClientWait(5 * time.Second)), allRefused},
+		{"a brief silence, and the wait is turned off", oneReplica(oldTask(absent)), briefSilence(api.NoClientWait), allRefused},
 		{"the wait is turned off", oneReplica(stopped(), newTask(successor)), spec(func(s *api.ServiceSpec) { s.Balance.ClientWait = api.NoClientWait }), "refused refused new -"},
 	} {
 		if tt.and != nil {
@@ -147,7 +156,7 @@ func TestWaitOrRefuse(t *testing.T) {
 // The open connections of a silent machine stay, and so does a closed task's place for UDP and for the time after the wait.
 func TestBackendsOutlastTheWait(t *testing.T) {
 	silent := oneReplica(oldTask(absent))
-	silent.Nodes["c"].Absence = api.AbsenceSilence
+	silent.Nodes["c"].Silence = api.SilencePatience
 	if f := Plan(silent, "a", nil, nil).Frontends[0]; len(f.Backends) != 1 {
 		t.Errorf("the backend of a silent machine is gone: %+v", f)
 	}
