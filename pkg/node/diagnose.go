@@ -255,8 +255,11 @@ func (m *member) overlayOf(node netip.Addr) netip.AddrPort {
 	return netip.AddrPortFrom(node, cmp.Or(m.self.VXLANPort, api.OverlayPort))
 }
 
-// probeKernel reports whether the eBPF programs of another node answer.
+// probeKernel reports whether the eBPF programs of a node answer. This node's own kernel answers no probe, but it runs.
 func (m *member) probeKernel(ctx context.Context, node *api.Node) bool {
+	if node.ID == m.self.Node {
+		return true
+	}
 	return dataplane.Answers(ctx, m.self.Addr, m.overlayOf(node.Addr))
 }
 
