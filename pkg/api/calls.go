@@ -115,6 +115,8 @@ type NodeEntry struct {
 	Behind bool `json:"behind,omitempty"`
 	// Rebooting: the machine is drained for its reboot, shuts down or is off, and that goes as planned.
 	Rebooting bool `json:"rebooting,omitempty"`
+	// RebootLoop: the machine shuts down or is off, and has done so too often in a row.
+	RebootLoop bool `json:"rebootLoop,omitempty"`
 }
 
 // DeployRequest creates or updates a stack.

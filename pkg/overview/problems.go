@@ -140,6 +140,12 @@ func nodeProblem(n *api.NodeEntry, usage *api.ClusterUsage) (_ Problem, broken b
 		return networkProblem(&n.Node), true
 	case n.State != api.NodeReady && n.Rebooting:
 		return Problem{Kind: api.KindNode, Name: n.Hostname, State: "reboots", Why: "its machine is expected back", Cause: CauseNode, Code: api.ProblemNodeDown, Planned: true}, true
+	case n.RebootLoop:
+		return Problem{
+			Kind: api.KindNode, Name: n.Hostname, State: "reboots", Cause: CauseNode, Code: api.ProblemNodeDown,
+			Why: "it seems to be in a reboot loop: at least three reboots in a row, each within five minutes of its return",
+			Do:  "if you have not asked for these reboots, `journalctl -b -1` there says what has",
+		}, true
 	case n.State != api.NodeReady && stillReports(n):
 		return Problem{
 			Kind: api.KindNode, Name: n.Hostname, State: "starts", Cause: CauseNode, Code: api.ProblemNodeDown,

@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -133,4 +134,13 @@ func TestBytes(t *testing.T) {
 func advised(p Problem, do string) Problem {
 	p.Do = do
 	return p
+}
+
+func TestRebootLoopIsNamed(t *testing.T) {
+	for _, state := range []api.NodeState{api.NodeReady, api.NodeDown} {
+		p, broken := nodeProblem(&api.NodeEntry{Node: api.Node{Hostname: "n1", State: state}, RebootLoop: true}, nil)
+		if !broken || p.Planned || !strings.Contains(p.Why, "reboot loop") {
+			t.Errorf("a node that is %s has the problem %+v", state, p)
+		}
+	}
 }

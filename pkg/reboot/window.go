@@ -31,7 +31,9 @@ type window struct {
 	Tasks []formerTask `json:"tasks,omitempty"`
 	// Failing has the services that were in a crash loop when the window began, and not because of another reboot.
 	Failing []api.ServiceID `json:"failing,omitempty"`
-	// Repeats counts the shutdowns in a row that began within the window of the one before.
+	// IsTurn: `orch cluster reboot` has begun the window.
+	IsTurn bool `json:"isTurn,omitempty"`
+	// Repeats counts the plain shutdowns in a row that began within the window of the one before.
 	Repeats int `json:"repeats,omitempty"`
 }
 
@@ -77,7 +79,7 @@ func nextWindow(snap *api.Snapshot, id api.NodeID, last *window, now time.Time) 
 		return last
 	case last == nil, last.Stage == stageBack:
 		return &window{
-			Stage: next, Since: now.UTC(),
+			Stage: next, Since: now.UTC(), IsTurn: PhaseOf(snap, id) == Taken,
 			Tasks: runningOn(snap, id), Failing: failingAnyway(snap, now), Repeats: repeatsAfter(snap, id, last, now),
 		}
 	case next == stageBack && last.isOverdue(now): // its problems were reported, and are mended only when they end
@@ -89,9 +91,9 @@ func nextWindow(snap *api.Snapshot, id api.NodeID, last *window, now time.Time) 
 	}
 }
 
-// repeatsAfter returns Repeats for a new window. last may be nil. A turn of `orch cluster reboot` is never a repeat.
+// repeatsAfter returns Repeats for a new window. last may be nil. A turn of `orch cluster reboot` is no part of a loop.
 func repeatsAfter(snap *api.Snapshot, id api.NodeID, last *window, now time.Time) int {
-	if last == nil || last.isOverdue(now) || PhaseOf(snap, id) == Taken {
+	if last == nil || last.IsTurn || last.isOverdue(now) || PhaseOf(snap, id) == Taken {
 		return 0
 	}
 	return last.Repeats + 1
@@ -157,6 +159,12 @@ func PlannedAt(snap *api.Snapshot, now time.Time) Planned {
 		}
 	}
 	return p
+}
+
+// IsInLoop reports whether a machine shuts down or is off, and counts as being in a reboot loop.
+func IsInLoop(snap *api.Snapshot, id api.NodeID, now time.Time) bool {
+	w, _ := windowRecords.Get(snap, string(id)) // only a newer version could write an unreadable record
+	return w != nil && w.Repeats >= loopFrom && w.Stage == stageAway && !w.isOverdue(now)
 }
 
 func isRunAlive(snap *api.Snapshot, now time.Time) bool {

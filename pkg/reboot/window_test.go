@@ -113,3 +113,22 @@ func TestRebootExplainsNoEarlierCrashLoop(t *testing.T) {
 		}
 	}
 }
+
+func TestTurnIsNoPartOfARebootLoop(t *testing.T) {
+	s := newState(t)
+	s.now = night
+	s.commit(s.step("run", api.RebootTake, "n1"))
+	var got []bool
+	for range 4 { // the turn, and three plain reboots
+		s.tell("n1", Announce, HandOver, Leave)
+		got = append(got, PlannedAt(s.Snapshot, s.now).Reboots("n1"))
+		if isPlanned := got[len(got)-1]; IsInLoop(s.Snapshot, "n1", s.now) == isPlanned {
+			t.Errorf("reboot %d: both planned and in a loop are %t", len(got), isPlanned)
+		}
+		s.tell("n1", Return)
+		s.now = s.now.Add(time.Minute)
+	}
+	if diff := cmp.Diff([]bool{true, true, true, false}, got); diff != "" {
+		t.Errorf("the planned reboots (-want +got):\n%s", diff)
+	}
+}
