@@ -96,7 +96,7 @@ func mirrorAtWork(now, end *api.Snapshot, selected func(*api.Mirror) bool) strin
 }
 
 // taskAtWork describes the first task that will serve, and does not yet. selected gets the previous task of its slot,
-// which may be nil. Of a service that was broken before the round, only the slots that have served count.
+// which may be nil. Of a service that was broken before the run, only the slots that have served count.
 func taskAtWork(now, end *api.Snapshot, selected func(previous *api.Task) bool) string {
 	serves := func(t *api.Task) bool { return t != nil && t.Endpoint.State == api.EndpointReady }
 	broken := lackedBefore(now)

@@ -29,9 +29,13 @@ type Round struct {
 
 	Job  string       `json:"job"`
 	Done []api.NodeID `json:"done,omitempty"`
-	// Lacking has the services that lacked tasks, or were in a crash loop, when the job began.
+	// Lacking has the services that lacked tasks, or were in a crash loop, when the run began, and not because of a turn.
 	Lacking []string `json:"lacking,omitempty"`
 	Turn    Turn     `json:"turn,omitzero"`
+	// Affected has the services that an unfinished turn may have displaced or broken, also after its node was given back.
+	Affected []api.ServiceID `json:"affected,omitempty"`
+	// HasAffected is false if an older leader has written the record, and so has dropped Affected.
+	HasAffected bool `json:"hasAffected,omitempty"`
 }
 
 // Turn is the machine that a run has taken.
@@ -54,11 +58,14 @@ func RoundFor(snap *api.Snapshot, run, job string, now time.Time) (*Round, error
 	case err != nil:
 		return nil, err
 	case r == nil:
-		return &Round{Job: job, Lacking: brokenServices(snap, now)}, nil
+		return &Round{Job: job, Lacking: brokenServices(snap, now), HasAffected: true}, nil
 	case r.Run != run && r.hasRun(now):
 		return nil, api.Errorf(api.CodeConflict, "%s runs `orch cluster reboot` already: wait for its end. If that command was killed, try again in %v", r.By, RunLease)
 	case r.Job != job, now.Sub(r.Renewed).Abs() > jobMemory:
 		r.Job, r.Done, r.Lacking, r.Turn.Boot = job, nil, brokenServices(snap, now), ""
+		r.Affected, r.HasAffected = nil, true
+	case r.Run != run, r.Run == "":
+		r.Lacking = r.excusedAgain(snap, now)
 	}
 	return r, nil
 }
@@ -80,7 +87,7 @@ func (r *Round) Away(snap *api.Snapshot) *api.Node {
 	return nil
 }
 
-// Harm names a service that has lost tasks since the job began, or returns "". A patch that breaks a service on one
+// Harm names a service that has lost tasks since the run began, or in an unfinished turn, or returns "". A patch that breaks a service on one
 // machine must not reach the next.
 func (r *Round) Harm(snap *api.Snapshot) string {
 	for _, name := range lackingServices(snap) {
@@ -108,6 +115,7 @@ func PlanStep(snap *api.Snapshot, req *api.RebootRequest, waits bool, by api.Aut
 	if r.Run != req.Run || now.Sub(r.Renewed).Abs() >= RenewEvery {
 		r.Run, r.By, r.Renewed = req.Run, by, now
 	}
+	r.noteHarm(snap)
 	switch req.Step {
 	case api.RebootRenew:
 	case api.RebootTake:
@@ -147,6 +155,7 @@ func (r *Round) take(snap *api.Snapshot, req *api.RebootRequest, waits bool) ([]
 	case waits, ShutsDown(snap, n.ID):
 		return nil, nil
 	}
+	r.noteDrain(snap, n.ID)
 	r.Turn = Turn{Node: n.ID, Run: req.Run, Boot: req.Boot}
 	return planAvailability(snap, n, Taken, api.AvailabilityDrain)
 }
@@ -164,6 +173,7 @@ func (r *Round) release(snap *api.Snapshot, req *api.RebootRequest, waits bool) 
 	}
 	if req.Step == api.RebootReturn {
 		r.Done = append(r.Done, req.Node)
+		r.Affected = nil
 	}
 	r.Turn = Turn{}
 	return changes

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -44,5 +46,59 @@ func TestHarmOutlastsARun(t *testing.T) {
 	}
 	if harm := r.Harm(s.Snapshot); harm != "web lacks tasks that it had before" {
 		t.Errorf("the harm is %q", harm)
+	}
+}
+
+func TestRepeatedCommandLooksAgain(t *testing.T) {
+	for name, lastSteps := range map[string][]api.RebootStep{
+		"it gave the node back": {api.RebootGiveBack, api.RebootPause},
+		"it was interrupted":    {api.RebootPause},
+		"it was killed":         nil,
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newState(t)
+			s.now = night
+			for _, name := range []string{"removed", "mended", "old"} {
+				s.addService(name, "n2")
+				s.addTask(name, "n2", api.TaskFailed)
+			}
+			s.addService("displaced", "n1")
+			s.addService("dependant", "n2", api.Dependency{Service: "displaced"})
+			s.addService("unrelated", "n2")
+			s.commit(s.step("first", api.RebootTake, "n1"))
+			for _, step := range lastSteps {
+				s.commit(s.step("first", step, "n1"))
+			}
+			s.commit([]api.Change{{Service: s.Services["removed"], Delete: true}}, nil)
+			s.addTask("mended", "n2", api.TaskRunning)
+			s.addService("deployed", "n1")
+			s.addTask("deployed", "n1", api.TaskStarting)
+			for _, name := range []string{"displaced", "dependant", "unrelated"} {
+				s.addTask(name, "n2", api.TaskFailed)
+			}
+			for _, run := range []string{"", "second"} { // the plan has no run
+				r, err := RoundFor(s.Snapshot, run, "job", night.Add(RunLease))
+				if err != nil {
+					t.Fatal(err)
+				}
+				if diff := cmp.Diff([]string{"deployed", "old", "unrelated"}, r.Lacking); diff != "" {
+					t.Errorf("the services that the run %q excuses (-want +got):\n%s", run, diff)
+				}
+			}
+		})
+	}
+}
+
+func TestRepeatedCommandExcusesNoTaskThatFailsOnThePatchedMachine(t *testing.T) {
+	s := newState(t)
+	s.now = night
+	s.addService("web", "n2")
+	s.commit(PlanStep(s.Snapshot, &api.RebootRequest{Run: "first", Job: "job", Step: api.RebootTake, Node: "n1", Boot: "boot"}, false, api.Author{}, night))
+	s.commit(s.step("first", api.RebootPause, ""))
+	s.tell("n1", Announce, Leave, Return)
+	s.addTask("web", "n1", api.TaskFailed)
+	s.commit(s.step("second", api.RebootRenew, ""))
+	if got := lackedBefore(s.Snapshot); len(got) > 0 {
+		t.Errorf("the second run excuses %v", got)
 	}
 }
