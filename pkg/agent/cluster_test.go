@@ -27,6 +27,8 @@ type cluster struct {
 	stamp      api.InfoStamp
 	suspects   map[api.NodeID]bool
 	died       map[api.TaskID]bool
+	halting    map[api.TaskID]bool
+	echoes     bool // the node hears its own hints
 	gossip     chan struct{}
 	hints      []api.TaskID
 	reportErr  error
@@ -222,6 +224,31 @@ func (c *cluster) Broadcast(id api.TaskID) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.hints = append(c.hints, id)
+	if c.echoes {
+		c.hear(&c.died, id)
+	}
+}
+
+func (c *cluster) Halting() map[api.TaskID]bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return maps.Clone(c.halting)
+}
+
+func (c *cluster) AnnounceHalt(id api.TaskID) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.hear(&c.halting, id)
+}
+
+// hear adds a task to a set of hints. The caller holds the lock.
+func (c *cluster) hear(hints *map[api.TaskID]bool, id api.TaskID) {
+	if *hints == nil {
+		*hints = map[api.TaskID]bool{}
+	}
+	(*hints)[id] = true
+	close(c.gossip)
+	c.gossip = make(chan struct{})
 }
 
 // rumour changes what gossip reports.

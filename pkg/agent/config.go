@@ -155,10 +155,14 @@ type Gossip interface {
 	Suspects() map[api.NodeID]bool
 	// Died returns the tasks whose end was broadcast.
 	Died() map[api.TaskID]bool
-	// Changed returns a channel that closes when either changes.
+	// Halting returns the tasks whose halt was announced.
+	Halting() map[api.TaskID]bool
+	// Changed returns a channel that closes when one of these changes.
 	Changed() <-chan struct{}
 	// Broadcast tells all nodes that a task has ended.
 	Broadcast(task api.TaskID)
+	// AnnounceHalt tells all nodes that a task stops with its machine. They forget that soon, unless it is repeated.
+	AnnounceHalt(task api.TaskID)
 	// SetKeys replaces the keys. The first one encrypts.
 	SetKeys(keys [][]byte)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -42,11 +43,13 @@ func (a *Agent) Halt(ctx context.Context, inOrder HaltOrder) error {
 	var clients, servers errgroup.Group
 	serversWait, clientsEnded := context.WithTimeout(ctx, clientsFirst)
 	defer clientsEnded()
-	for _, t := range api.Sorted(view.Tasks) {
-		if t.NodeID != a.Node || !t.MayRun() {
-			continue
-		}
-		stop := func() error { return a.haltTask(ctx, t) }
+	tasks := slices.DeleteFunc(api.Sorted(view.Tasks), func(t *api.Task) bool { return t.NodeID != a.Node || !t.MayRun() })
+	news := newHaltNews(a.Gossip, view, tasks)
+	renewing, stopRenewing := context.WithCancel(ctx)
+	defer stopRenewing()
+	go news.renew(renewing)
+	for _, t := range tasks {
+		stop := func() error { return a.haltTask(ctx, t, news) }
 		if _, isServer := database.Find(&t.Spec); !isServer {
 			clients.Go(func() error { return inOrder(t, stop) })
 			continue
@@ -61,10 +64,14 @@ func (a *Agent) Halt(ctx context.Context, inOrder HaltOrder) error {
 	return errors.Join(err, servers.Wait())
 }
 
-func (a *Agent) haltTask(ctx context.Context, t *api.Task) error {
-	a.Gossip.Broadcast(t.ID)
+func (a *Agent) haltTask(ctx context.Context, t *api.Task, news *haltNews) error {
+	news.begin(t)
 	a.awaitPreStop(ctx, t)
-	return a.Runtime.StopTask(ctx, t.ID, haltGrace(t))
+	if err := a.Runtime.StopTask(ctx, t.ID, haltGrace(t)); err != nil {
+		return err
+	}
+	news.end(t)
+	return nil
 }
 
 // awaitPreStop stands in for the task's runner, which has ended. The runtime does not repeat a hook that the runner has begun.

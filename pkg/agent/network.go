@@ -39,7 +39,8 @@ func (a *Agent) syncNetwork(ctx context.Context) {
 		machines, machinesChanged := a.silentMachines.Get()
 		if view != nil && view.Cluster != nil {
 			suspects := a.Gossip.Suspects()
-			ownKnowledge := slices.Concat(withoutDead(view, a.Gossip.Died()), withSilence(view, machines, suspects))
+			died := a.Gossip.Died()
+			ownKnowledge := slices.Concat(withHalts(view, a.Gossip.Halting(), died), withoutDead(view, died), withSilence(view, machines, suspects))
 			now := shown{view.With(ownKnowledge), suspects}
 			err := a.updateNetwork(ctx, now, links)
 			var silent []netip.Addr
@@ -139,6 +140,17 @@ func withoutDead(view *api.Snapshot, died map[api.TaskID]bool) []api.Change {
 			dead := *t
 			dead.Endpoint.State = api.EndpointGone
 			changes = append(changes, api.Change{Task: &dead})
+		}
+	}
+	return changes
+}
+
+// withHalts marks the tasks that stop with their machines, and have not died yet. The store never says that.
+func withHalts(view *api.Snapshot, halting, died map[api.TaskID]bool) []api.Change {
+	var changes []api.Change
+	for id := range halting {
+		if t := view.Tasks[id]; t != nil && !died[id] && t.Endpoint.State != api.EndpointGone {
+			changes = append(changes, api.Change{Task: network.Halting(view, t)})
 		}
 	}
 	return changes

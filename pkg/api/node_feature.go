@@ -52,6 +52,8 @@ const (
 	FeatureClientWait NodeFeature = "client-wait"
 	// FeaturePathTests: the node answers the probes of paths through the overlay, and echoes by gossip.
 	FeaturePathTests NodeFeature = "path-tests"
+	// FeatureHaltHints: the node hears by gossip that a task stops with its machine, before that task has ended.
+	FeatureHaltHints NodeFeature = "halt-hints"
 )
 
 // featureNames has the features of this version, with their names in messages.
@@ -83,6 +85,7 @@ var featureNames = map[NodeFeature]string{
 	FeatureNoDeps:        "changes that pass dependencies",
 	FeatureClientWait:    "clients that wait for the next task",
 	FeaturePathTests:     "the newer tests of paths",
+	FeatureHaltHints:     "a network for the tasks of a shutdown",
 }
 
 // WithFeatures returns the info with the features of this version. It also sets the fields that

@@ -29,10 +29,19 @@ func (m *Members) Remind(task api.TaskID) { m.sendToAll(append([]byte{reminderKi
 // All calls return the same channel.
 func (m *Members) Hints() <-chan api.TaskID { return m.hints.out }
 
+// AnnounceHalt tells every other live node that a task on this node is stopping. Delivery is not guaranteed, and no
+// node passes the message on. A node without api.FeatureHaltHints ignores it.
+func (m *Members) AnnounceHalt(task api.TaskID) { m.sendToAll(append([]byte{haltKind}, task...)) }
+
+// Halts delivers the task of each AnnounceHalt of another node. A reader that is more than hintsWaiting behind misses
+// some. All calls return the same channel.
+func (m *Members) Halts() <-chan api.TaskID { return m.hints.halts }
+
 // hints sends and receives hints, as a part of a memberlist.Delegate.
 type hints struct {
 	log   *slog.Logger
 	out   chan api.TaskID
+	halts chan api.TaskID
 	queue memberlist.TransmitLimitedQueue
 
 	mu   sync.Mutex
@@ -45,11 +54,13 @@ const (
 	hintsSeen    = 4096 // remembered, to pass on each hint once
 	hintKind     = 'd'  // first byte of the message: an endpoint died
 	reminderKind = 'r'  // first byte of the message: it is still dead
+	haltKind     = 'h'  // first byte of the message: a task stops with its machine
 )
 
 func (h *hints) init(log *slog.Logger, nodes func() int) {
 	h.log = log
 	h.out = make(chan api.TaskID, hintsWaiting)
+	h.halts = make(chan api.TaskID, hintsWaiting)
 	h.queue.NumNodes = nodes
 	h.queue.RetransmitMult = retransmitMult
 	h.seen = map[api.TaskID]bool{}
@@ -78,13 +89,13 @@ func (h *hints) NotifyMsg(msg []byte) {
 	}
 	if task := api.TaskID(msg[1:]); h.first(task) {
 		h.queue.QueueBroadcast(broadcast(encodeHint(task)))
-		h.deliver(task)
+		h.deliver(h.out, task)
 	}
 }
 
-func (h *hints) deliver(task api.TaskID) {
+func (h *hints) deliver(to chan<- api.TaskID, task api.TaskID) {
 	select {
-	case h.out <- task:
+	case to <- task:
 	default:
 		h.log.Debug("gossip: dropped a hint, its reader is too slow", "task", task)
 	}

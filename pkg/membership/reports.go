@@ -43,7 +43,11 @@ func (m *Members) sendToAll(msg []byte) {
 // NotifyMsg implements memberlist.Delegate.
 func (d delegate) NotifyMsg(msg []byte) {
 	if len(msg) == 1+api.IDLength && msg[0] == reminderKind {
-		d.deliver(api.TaskID(msg[1:]))
+		d.deliver(d.out, api.TaskID(msg[1:]))
+		return
+	}
+	if len(msg) == 1+api.IDLength && msg[0] == haltKind {
+		d.deliver(d.halts, api.TaskID(msg[1:]))
 		return
 	}
 	if isEcho(msg) {

@@ -83,6 +83,19 @@ func promises(view *api.Snapshot, svc *api.Service, t *api.Task, way Way) bool {
 	return t.Successor && t.Endpoint.State == api.EndpointPending && !t.IsRefused()
 }
 
+// Halting returns a task as it would be if the leader had closed its endpoint for the stop signal. The task keeps its
+// network and its flows. New clients get other tasks, or wait as they would after the task's end.
+func Halting(view *api.Snapshot, t *api.Task) *api.Task {
+	halting := *t
+	if svc := view.Services[t.ServiceID]; svc != nil && t.Desired == api.DesiredRun {
+		halting.Desired, halting.Followed = api.DesiredStop, restarts(svc, t)
+	}
+	if serves(t) {
+		halting.Endpoint.State, halting.Endpoint.Closed = api.EndpointDraining, true
+	}
+	return &halting
+}
+
 func isDrained(n *api.Node) bool { return n != nil && n.Availability == api.AvailabilityDrain }
 
 // restarts reports whether the restart policy may replace a task that has just ended.

@@ -22,7 +22,7 @@ const (
 	maxHints = 4096
 )
 
-// gossip implements agent.Gossip: it reports suspected nodes, and tasks that have died.
+// gossip implements agent.Gossip: it reports suspected nodes, and tasks that halt or have died.
 type gossip struct {
 	base
 	wait.Signal // wakes the agent
@@ -30,12 +30,15 @@ type gossip struct {
 	view        func() *api.Snapshot // nil before the first contact with a manager
 	rekeyed     func()               // called when the node uses other keys
 
-	mu   sync.Mutex
-	died map[api.TaskID]time.Time // when the hint arrived
+	mu            sync.Mutex
+	died, halting taskHints
 }
 
+// taskHints has the time at which the last hint about each task arrived.
+type taskHints map[api.TaskID]time.Time
+
 func newGossip(b base, members *membership.Members, view func() *api.Snapshot, rekeyed func()) *gossip {
-	return &gossip{base: b, members: members, view: view, rekeyed: rekeyed, died: make(map[api.TaskID]time.Time)}
+	return &gossip{base: b, members: members, view: view, rekeyed: rekeyed, died: taskHints{}, halting: taskHints{}}
 }
 
 // Suspects implements agent.Gossip.
@@ -62,11 +65,16 @@ func (g *gossip) Suspects() map[api.NodeID]bool {
 func gossipAddr(n *api.Node) string { return netip.AddrPortFrom(n.Addr, n.GossipPort).String() }
 
 // Died implements agent.Gossip.
-func (g *gossip) Died() map[api.TaskID]bool {
+func (g *gossip) Died() map[api.TaskID]bool { return g.tasksIn(g.died) }
+
+// Halting implements agent.Gossip.
+func (g *gossip) Halting() map[api.TaskID]bool { return g.tasksIn(g.halting) }
+
+func (g *gossip) tasksIn(hints taskHints) map[api.TaskID]bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	out := make(map[api.TaskID]bool, len(g.died))
-	for id := range g.died {
+	out := make(map[api.TaskID]bool, len(hints))
+	for id := range hints {
 		out[id] = true
 	}
 	return out
@@ -79,12 +87,18 @@ func (g *gossip) Broadcast(task api.TaskID) {
 	noted, known := g.died[task]
 	g.mu.Unlock()
 	if !known {
-		g.note(task)
+		g.note(g.died, task)
 		g.members.Broadcast(task)
 	} else if time.Since(noted) > hintLife/5 {
-		g.note(task)
+		g.note(g.died, task)
 		g.members.Remind(task)
 	}
+}
+
+// AnnounceHalt implements agent.Gossip.
+func (g *gossip) AnnounceHalt(task api.TaskID) {
+	g.note(g.halting, task)
+	g.members.AnnounceHalt(task)
 }
 
 // SetKeys implements agent.Gossip. The managers continue a rotation when every node has
@@ -106,25 +120,27 @@ func (g *gossip) SetKeys(keys [][]byte) {
 }
 
 // note records or renews a hint. Only a new one wakes the agent, which then plans the whole network.
-func (g *gossip) note(task api.TaskID) {
+func (g *gossip) note(hints taskHints, task api.TaskID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if _, known := g.died[task]; !known {
-		if len(g.died) >= maxHints {
-			clear(g.died)
+	if _, known := hints[task]; !known {
+		if len(hints) >= maxHints {
+			clear(hints)
 		}
 		g.Wake()
 	}
-	g.died[task] = time.Now()
+	hints[task] = time.Now()
 }
 
 // expire drops the old hints and wakes the agent.
 func (g *gossip) expire(now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if len(g.died) > 0 {
-		maps.DeleteFunc(g.died, func(_ api.TaskID, heard time.Time) bool { return now.Sub(heard) > hintLife })
-		g.Wake()
+	for _, hints := range []taskHints{g.died, g.halting} {
+		if len(hints) > 0 {
+			maps.DeleteFunc(hints, func(_ api.TaskID, heard time.Time) bool { return now.Sub(heard) > hintLife })
+			g.Wake()
+		}
 	}
 }
 
@@ -140,7 +156,9 @@ func (g *gossip) run(ctx context.Context) error {
 		case now := <-ticker.C:
 			g.expire(now)
 		case task := <-g.members.Hints():
-			g.note(task)
+			g.note(g.died, task)
+		case task := <-g.members.Halts():
+			g.note(g.halting, task)
 		case <-changed:
 			changed = g.members.Changed() // before the agent wakes, so that no change is missed
 			g.Wake()

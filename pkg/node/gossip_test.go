@@ -89,14 +89,22 @@ func TestRepeatedHintIsRenewedOnOtherNodes(t *testing.T) {
 		}
 		g.died[task] = time.Now().Add(-hintLife / 2)
 	}
+
+	const halts = "bbbbbbbbbbbbbbbbbbbbbbbbb"
+	hearer := newGossip(base{}, other, nil, nil)
+	running.Go(func() { _ = hearer.run(ctx) }) // returns no error
+	g.AnnounceHalt(halts)
+	if !wait.Until(ctx, hearer.Changed, func() bool { return hearer.Halting()[halts] }) || hearer.Died()[halts] {
+		t.Errorf("after a halt, the other node has %v as halting and %v as dead", hearer.Halting(), hearer.Died())
+	}
 }
 
 // Each wake-up makes the agent plan the whole network. A stopped engine's node renews all its hints every few seconds.
 func TestRenewedHintWakesNoAgent(t *testing.T) {
 	g := newGossip(base{}, nil, nil, nil)
-	g.note("task")
+	g.note(g.died, "task")
 	changed := g.Changed()
-	g.note("task")
+	g.note(g.died, "task")
 	select {
 	case <-changed:
 		t.Error("the agent was woken, although no further task has died")

@@ -85,7 +85,7 @@ func (d *daemon) openMember() {
 	if id.Role == api.RoleManager && !id.awaitsVote {
 		home = d.apiAddr()
 	}
-	d.gossip = &gossip{daemon: d, died: map[api.TaskID]bool{}, reports: make(chan []byte, 64)}
+	d.gossip = &gossip{daemon: d, died: map[api.TaskID]bool{}, halting: map[api.TaskID]int{}, reports: make(chan []byte, 64)}
 	d.directory = agent.NewDirectory(id.Node, d.peers, home, id.managers, d.saveManagers)
 	d.directory.UseGossip(d.gossip.Managers)
 	kernel := syscalls{d, d.kernel}

@@ -20,6 +20,7 @@ type gossip struct {
 	alive    map[api.NodeID]bool // of all nodes that it has ever heard of; replaced, never changed
 	managers []string            // other ones that are alive
 	died     map[api.TaskID]bool
+	halting  map[api.TaskID]int // the number of announcements that have not expired
 	reports  chan []byte
 }
 
@@ -98,6 +99,33 @@ func (g *gossip) Broadcast(task api.TaskID) {
 		delay := d.delay(d.machine, m, "hint "+string(task)+m.name)
 		d.after(delay, note(func() { other.died[task] = true }))
 		d.after(delay+hintLife, note(func() { delete(other.died, task) }))
+	}
+}
+
+func (g *gossip) Halting() map[api.TaskID]bool {
+	defer g.daemon.enter()()
+	tasks := map[api.TaskID]bool{}
+	for id, count := range g.halting {
+		if count > 0 {
+			tasks[id] = true
+		}
+	}
+	return tasks
+}
+
+// AnnounceHalt sends a packet to each node. No other node passes it on.
+func (g *gossip) AnnounceHalt(task api.TaskID) {
+	d := g.daemon
+	defer d.enter()()
+	for _, m := range d.machines {
+		if d.dead() || !m.runs() || !d.reaches(d.machine, m) || !m.decrypts(d.machine) {
+			continue
+		}
+		other := m.daemon.gossip
+		count := func(more int) func() { return func() { other.halting[task] += more; other.Wake() } }
+		delay := d.delay(d.machine, m, "halt "+string(task)+m.name)
+		d.after(delay, count(1))
+		d.after(delay+hintLife, count(-1))
 	}
 }
 

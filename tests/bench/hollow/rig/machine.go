@@ -181,6 +181,8 @@ type noGossip struct{}
 
 func (noGossip) Suspects() map[api.NodeID]bool { return nil }
 func (noGossip) Died() map[api.TaskID]bool     { return nil }
+func (noGossip) Halting() map[api.TaskID]bool  { return nil }
+func (noGossip) AnnounceHalt(api.TaskID)       {}
 func (noGossip) Changed() <-chan struct{}      { return nil }
 func (noGossip) Broadcast(api.TaskID)          {}
 func (noGossip) SetKeys([][]byte)              {}
