@@ -141,7 +141,7 @@ func (d *Dataplane) Entries() (map[string]int, error) {
 		"members": len(s.members), "endpoints": len(s.endpoints), "net_pairs": len(s.pairs),
 		"frontends": len(s.frontends), "backends": len(s.backends), "tasks": len(d.attached),
 	}
-	for _, name := range append([]string{"fragments", "fragments6"}, remembering...) {
+	for _, name := range append([]string{"fragments", "fragments6", "gaps", "waiting"}, remembering...) {
 		var key, value []byte
 		all := d.maps[name].Iterate()
 		for count[name] = 0; all.Next(&key, &value); {

@@ -48,7 +48,19 @@ func (d *Dataplane) writeGaps(frontends []api.Frontend) error {
 			return err
 		}
 	}
+	if len(over) > 0 && len(d.gaps.open) == 0 {
+		return d.forgetWaiting()
+	}
 	return nil
+}
+
+// forgetWaiting empties the map of the connections that have waited.
+func (d *Dataplane) forgetWaiting() error {
+	connections, err := entries[uint64, uint8](d.maps["waiting"])
+	if err != nil {
+		return err
+	}
+	return del(d.maps["waiting"], connections, nil)
 }
 
 func takesFlows(f *api.Frontend) bool {

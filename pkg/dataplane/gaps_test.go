@@ -80,6 +80,9 @@ func testClientsWait(t *testing.T, c *cluster) {
 	if connections, _ := entry.waits(); connections-connectionsBefore != uint64(len(clients)) {
 		t.Errorf("%d connections have waited, want %d", connections-connectionsBefore, len(clients))
 	}
+	if left, err := entry.dp.Entries(); err != nil || left["gaps"]+left["waiting"] > 0 {
+		t.Errorf("entries after the gaps: %v, %v", left, err)
+	}
 }
 
 // A wait ends without a further plan. It begins again only after a backend has served, whatever the daemon does.
