@@ -157,14 +157,14 @@ func (k *conn) readHead(e *exchange) (*http.Response, error) {
 			k.limit.N = math.MaxInt64
 			return response, nil
 		}
-		if status == http.StatusContinue {
-			e.decide(true)
-		}
 		if trace := httptrace.ContextClientTrace(e.request.Context()); trace != nil && trace.Got1xxResponse != nil {
 			if err := trace.Got1xxResponse(status, textproto.MIMEHeader(response.Header)); err != nil {
 				return nil, err
 			}
 			k.limit.N = maxHead
+		}
+		if status == http.StatusContinue { // after the trace: an earlier read of the body makes a proxy's server send its own 100
+			e.decide(true)
 		}
 	}
 }
