@@ -173,8 +173,8 @@ func (f *fabric) build(mode dataplane.Mode) {
 			f.prepareForXDP(sw, name)
 		}
 		f.nodes[i] = n
+		t.Cleanup(n.purge) // first: an Open that fails leaves its directories
 		n.open()
-		t.Cleanup(n.purge)
 	}
 }
 
