@@ -19,11 +19,10 @@ import (
 // the plans differ in more than flags and weights of backends.
 func (d *Dataplane) onlyBackends(plan api.NetworkPlan, mtu int) ([]api.Frontend, bool) {
 	last := d.last
-	if last == nil || d.have == nil || !d.switched || d.have.node.Mtu != uint32(mtu) ||
-		plan.Node != last.Node || plan.Underlay != last.Underlay || plan.Pool != last.Pool || plan.Pool6 != last.Pool6 ||
-		!equal(plan.Members, last.Members, sameMember) || !slices.Equal(plan.Floating, last.Floating) || !sameTunnels(plan.Tunnels, last.Tunnels) ||
-		!equal(plan.Endpoints, last.Endpoints, sameEndpoint) || !reflect.DeepEqual(plan.Rules, last.Rules) ||
-		len(plan.Frontends) != len(last.Frontends) {
+	if last == nil || d.have == nil || !d.switched {
+		return nil, false
+	}
+	if d.have.node.Mtu != uint32(mtu) || !sameButFrontends(&plan, last) || len(plan.Frontends) != len(last.Frontends) {
 		return nil, false
 	}
 	var changed []api.Frontend
@@ -41,6 +40,16 @@ func (d *Dataplane) onlyBackends(plan api.NetworkPlan, mtu int) ([]api.Frontend,
 		changed = append(changed, f)
 	}
 	return changed, true
+}
+
+func sameButFrontends(a, b *api.NetworkPlan) bool {
+	sameNode := a.Node == b.Node && a.Underlay == b.Underlay
+	sameAddresses := a.Pool == b.Pool && a.Pool6 == b.Pool6 && slices.Equal(a.Floating, b.Floating)
+	samePeers := equal(a.Members, b.Members, sameMember) && sameTunnels(a.Tunnels, b.Tunnels)
+	if !sameNode || !sameAddresses || !samePeers {
+		return false
+	}
+	return equal(a.Endpoints, b.Endpoints, sameEndpoint) && reflect.DeepEqual(a.Rules, b.Rules)
 }
 
 // equal compares two lists. Lists that share their memory are equal at once.
@@ -64,10 +73,11 @@ func sameEndpoint(a, b api.PlanEndpoint) bool {
 
 func sameButBackends(a, b api.Frontend) bool {
 	sameIdentity := a.FrontendKey == b.FrontendKey && a.Service == b.Service
-	sameDelivery := a.Host == b.Host && a.Affinity == b.Affinity && a.DSR == b.DSR && a.Wait == b.Wait
+	sameDelivery := a.Host == b.Host && a.Affinity == b.Affinity && a.DSR == b.DSR
 	sameClients := a.Allow == b.Allow && slices.Equal(a.Networks, b.Networks)
 	sameLimits := a.Limit == b.Limit && a.OwnLimit == b.OwnLimit && a.Exempt == b.Exempt
-	return sameIdentity && sameDelivery && sameClients && sameLimits
+	sameRules := sameClients && sameLimits && a.Wait == b.Wait
+	return sameIdentity && sameDelivery && sameRules
 }
 
 // amend applies a plan that differs from the last one in flags and weights of the changed

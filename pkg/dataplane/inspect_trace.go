@@ -274,7 +274,8 @@ func (t *tracer) published(fromTask bool) (bpf.OrchFrontend6Key, bpf.OrchFronten
 	_, member := t.members[t.p.daddr]
 	_, floats := t.floating[addr6(t.req.Addr)]
 	everywhere := fe.Flags&bpf.OrchFrontendFlagsFRONTEND_HOST == 0
-	if (fromTask && everywhere && (member || floats)) || t.p.daddr == t.node.Underlay {
+	callsCluster := fromTask && (member || floats)
+	if (callsCluster && everywhere) || t.p.daddr == t.node.Underlay {
 		return key, fe, true
 	}
 	return key, fe, !t.req.Addr.IsLinkLocalUnicast() && t.isLocal()

@@ -78,7 +78,8 @@ type Status struct {
 	Comparing bool  `json:",omitempty"`
 	Findings  Findings
 
-	// Held: the unmount has had to wait for other processes. Holders has those that were found. Version 0.5 has neither.
+	// Held is set if another process kept the file system open, so that the unmount had to wait. Holders lists the
+	// processes that the search has found. A mirror process of version 0.5 sets neither field.
 	Held    bool     `json:",omitempty"`
 	Holders []Holder `json:",omitempty"`
 }

@@ -67,10 +67,13 @@ func takeClients(view *api.Snapshot, tasks []*api.Task, way Way) bool {
 
 // promises reports whether a task shows that its slot will soon have a ready one.
 func promises(view *api.Snapshot, svc *api.Service, t *api.Task, way Way) bool {
-	if svc == nil || svc.Spec.Mode.Job() || (!svc.Spec.Mode.Global() && t.Slot > svc.Spec.Replicas) {
+	if svc == nil || svc.Spec.Mode.Job() {
 		return false
 	}
+	isScaledAway := !svc.Spec.Mode.Global() && t.Slot > svc.Spec.Replicas
 	switch {
+	case isScaledAway:
+		return false
 	case t.Absent(): // the leader has created a successor, or there is none
 		return false
 	case t.Desired != api.DesiredRun:

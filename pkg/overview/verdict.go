@@ -51,7 +51,8 @@ func Judge(s *api.ServiceEntry, c *Cluster) Verdict {
 	v.Planned = c.followsFromReboot(s, v.Code)
 	if f, isPlanned := c.foundIn(s); f != nil {
 		isWorse := v.Planned && !isPlanned
-		if v.Why == "" || isWorse || (v.Cause == CauseService && knowsMore(f, &s.Spec) && !isPlanned) {
+		isMoreExact := !isPlanned && v.Cause == CauseService && knowsMore(f, &s.Spec)
+		if v.Why == "" || isWorse || isMoreExact {
 			v.Cause, v.Code, v.Why, v.Run = CauseService, f.Code, OneLine(f.Why), f.Run
 			v.Do, v.Planned = f.Do, isPlanned
 			serves = serves && !f.FailsClients

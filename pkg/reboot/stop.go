@@ -4,7 +4,7 @@
 //	shutdown.go   the steps of a machine that shuts down, whoever has told it to
 //	order.go      the order in which such machines stop their tasks
 //	round.go      the turns of `orch cluster reboot`
-//	affected.go   what a repeated command excuses, and what it blames on an unfinished turn
+//	affected.go   the broken services that a repeated `orch cluster reboot` does not wait for
 //	progress.go   what a handover, or the whole cluster, has yet to do
 //	window.go     the time in which a reboot goes as planned, so that nobody is alarmed
 //	effects.go    what such reboots do to services

@@ -133,8 +133,12 @@ func differences[T any](a, b []T, compare func(a, b *T) int, same func(a, b *T) 
 func compareServices(a, b *api.DoorService) int { return cmp.Compare(a.Name, b.Name) }
 
 func sameService(a, b *api.DoorService) bool {
-	sameRules := a.Updating == b.Updating && a.KeepOutliers == b.KeepOutliers && a.SlowStart == b.SlowStart && a.ClientWait == b.ClientWait
-	return sameRules && sameList(a.Backends, b.Backends) || reflect.DeepEqual(a, b)
+	sameWait := a.Updating == b.Updating && a.ClientWait == b.ClientWait
+	sameShares := a.KeepOutliers == b.KeepOutliers && a.SlowStart == b.SlowStart
+	if sameWait && sameShares && sameList(a.Backends, b.Backends) {
+		return true
+	}
+	return reflect.DeepEqual(a, b)
 }
 
 func sameRoute(a, b *api.DoorRoute) bool { return reflect.DeepEqual(a, b) }

@@ -95,7 +95,8 @@ func (m *moment) makeCopyDir(ctx context.Context) (string, error) {
 	return os.MkdirTemp(m.CopyDir, "")
 }
 
-// copyInUse copies the volumes while their tasks run, if there is room for all of them.
+// copyInUse copies the volumes into the directory top, and does not pause their tasks. It fails if the disk lacks room
+// for all volumes.
 func (m *moment) copyInUse(ctx context.Context, top string) error {
 	release, err := m.copyRoom.reserve(top, m.diskBytes())
 	if err != nil {
