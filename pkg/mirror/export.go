@@ -144,15 +144,15 @@ func (e *export) reply(req blockRequest, errno unix.Errno, data []byte) {
 	_, _ = (&net.Buffers{header, data}).WriteTo(e.conn)
 }
 
-// write passes data or zeroes on when their regions are marked.
+// write passes data or zeroes on when their regions are marked, and both legs have finished earlier writes to these bytes.
 func (e *export) write(life context.Context, req blockRequest, data io.Reader, done func()) error {
 	e.writes.add(1)
-	regions, err := e.marker.beginWrite(life, req.offset, req.length)
+	written, err := e.marker.beginWrite(life, req.offset, req.length)
 	if err != nil {
 		return err
 	}
 	return e.quorum.send(req, data, func() {
-		e.marker.endWrite(regions)
+		e.marker.endWrite(written)
 		e.finished.Add(1)
 		e.writes.add(-1)
 		done()

@@ -12,14 +12,15 @@ import (
 // markAhead is the number of regions that are marked ahead of a stream of writes, to spare flushes.
 const markAhead = 32
 
-// marker knows the primary's writes. No write begins before the marks of its regions are on the disk.
+// marker knows the primary's writes. No write begins before the marks of its regions are on the disk, or while another
+// write to one of its bytes is in progress: each copy would choose its own order for the two.
 type marker struct {
 	mu      sync.Mutex
 	changed wait.Signal
 	marks   *marks
 	size    int64
-	writing []regionRange // a range for each write in progress
-	held    *regionRange  // new writes to these regions wait
+	writing []byteRange  // a range for each write in progress
+	held    *regionRange // new writes to these regions wait
 	// recent has the regions that were written to since the last sweep, and earlier those of the period before.
 	recent, earlier regionSet
 	touched         touched
@@ -46,25 +47,32 @@ func (m *marker) lockWhen(ctx context.Context, ready func() bool) error {
 }
 
 // beginWrite returns when a write may go to the disks. The caller passes the result to endWrite.
-func (m *marker) beginWrite(ctx context.Context, offset, length int64) (regionRange, error) {
-	s := regionsOf(offset, length)
-	if err := m.lockWhen(ctx, func() bool { return m.held == nil || !m.held.overlaps(s) }); err != nil {
-		return s, err
+func (m *marker) beginWrite(ctx context.Context, offset, length int64) (byteRange, error) {
+	write := byteRange{offset, length}
+	if err := m.lockWhen(ctx, func() bool { return m.mayBegin(write) }); err != nil {
+		return write, err
 	}
 	defer m.mu.Unlock()
+	s := write.regions()
 	if !m.marks.regions.hasRange(s) {
 		marked := s
 		if continuesStream := s.last > 0 && offset <= s.last.offset() && m.marks.regions.has(s.last-1); continuesStream {
 			marked.last = min(s.last+markAhead, regionAt(m.size-1))
 		}
 		if err := m.mark(marked); err != nil {
-			return s, err
+			return write, err
 		}
 	}
 	m.recent.addRange(s)
 	m.touched.add(offset, length)
-	m.writing = append(m.writing, s)
-	return s, nil
+	m.writing = append(m.writing, write)
+	return write, nil
+}
+
+// mayBegin needs m.mu.
+func (m *marker) mayBegin(write byteRange) bool {
+	isHeld := m.held != nil && m.held.overlaps(write.regions())
+	return !isHeld && !slices.ContainsFunc(m.writing, write.overlaps)
 }
 
 // mark needs m.mu.
@@ -95,22 +103,21 @@ func (m *marker) isOlderThanMark(offset int64) bool {
 }
 
 // endWrite notes that both legs of the quorum have finished a write.
-func (m *marker) endWrite(s regionRange) {
+func (m *marker) endWrite(write byteRange) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	i := slices.Index(m.writing, s)
+	i := slices.Index(m.writing, write)
 	m.writing = slices.Delete(m.writing, i, i+1)
-	m.recent.addRange(s)
-	if m.held != nil {
-		m.changed.Wake()
-	}
+	m.recent.addRange(write.regions())
+	m.changed.Wake()
 }
 
 // whileHeld calls use while nothing writes to some regions. Only one goroutine at a time may call it.
 func (m *marker) whileHeld(ctx context.Context, s regionRange, use func() error) error {
 	m.setHeld(&s)
 	defer m.setHeld(nil)
-	if err := m.lockWhen(ctx, func() bool { return !slices.ContainsFunc(m.writing, s.overlaps) }); err != nil {
+	isInside := func(write byteRange) bool { return s.overlaps(write.regions()) }
+	if err := m.lockWhen(ctx, func() bool { return !slices.ContainsFunc(m.writing, isInside) }); err != nil {
 		return err
 	}
 	m.mu.Unlock()
@@ -143,8 +150,8 @@ func (m *marker) sweep(all bool) (resting regionSet, wasWritten bool) {
 	}
 	m.recent, m.earlier = m.earlier, m.recent
 	clear(m.recent)
-	for _, s := range m.writing {
-		m.recent.addRange(s)
+	for _, write := range m.writing {
+		m.recent.addRange(write.regions())
 	}
 	resting.remove(m.recent)
 	return resting, wasWritten

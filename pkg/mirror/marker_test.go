@@ -37,11 +37,15 @@ func newTestMarker(t *testing.T) (_ *marker, stored func() []region) {
 
 // beginBlock begins a write of a region's first block, and returns its end.
 func beginBlock(t *testing.T, m *marker, r region) (end func()) {
-	regions, err := m.beginWrite(t.Context(), r.offset(), blockSize)
+	return beginBytes(t, m, r.offset(), blockSize)
+}
+
+func beginBytes(t *testing.T, m *marker, offset, length int64) (end func()) {
+	write, err := m.beginWrite(t.Context(), offset, length)
 	if err != nil {
 		t.Error(err)
 	}
-	return func() { m.endWrite(regions) }
+	return func() { m.endWrite(write) }
 }
 
 func TestMarkStaysUntilItsRegionHasRested(t *testing.T) {
@@ -97,4 +101,41 @@ func TestHeldRegionHasNoWrites(t *testing.T) {
 			t.Error("the later write still waits")
 		}
 	})
+}
+
+func TestWriteWaitsOnlyForWritesToItsBytes(t *testing.T) {
+	const start, end = regionSize - blockSize, regionSize + blockSize // of the earlier write
+	for name, tt := range map[string]struct {
+		offset, length int64
+		waits          bool
+	}{
+		"the same bytes":     {start, end - start, true},
+		"the first byte":     {0, start + 1, true},
+		"the last byte":      {end - 1, blockSize, true},
+		"a part":             {start + 512, 512, true},
+		"a long zeroing":     {0, longestZeroing, true},
+		"the bytes before":   {0, start, false},
+		"the bytes after it": {end, blockSize, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m, _ := newTestMarker(t)
+				endEarlier := beginBytes(t, m, start, end-start)
+				hasBegun := false
+				go func() {
+					beginBytes(t, m, tt.offset, tt.length)()
+					hasBegun = true
+				}()
+				synctest.Wait()
+				if hasBegun == tt.waits {
+					t.Errorf("the later write has begun: %t", hasBegun)
+				}
+				endEarlier()
+				synctest.Wait()
+				if !hasBegun {
+					t.Error("the later write still waits")
+				}
+			})
+		})
+	}
 }

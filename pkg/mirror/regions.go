@@ -31,6 +31,15 @@ func (s regionRange) overlaps(other regionRange) bool {
 	return s.first <= other.last && other.first <= s.last
 }
 
+// byteRange is a run of bytes in an image. Its length is positive.
+type byteRange struct{ offset, length int64 }
+
+func (b byteRange) regions() regionRange { return regionsOf(b.offset, b.length) }
+
+func (b byteRange) overlaps(other byteRange) bool {
+	return b.offset < other.offset+other.length && other.offset < b.offset+b.length
+}
+
 // regionSet has a bit for each region of an image, the lowest bit first. It is stored and sent in this form.
 type regionSet []byte
 
