@@ -38,10 +38,11 @@ type taskRunner struct {
 	stopping time.Time     // first attempt to stop the task
 	clients  watch         // its connections while it stops
 	closing  closing
-	noPause  bool      // awaitPause has given up, so connections are awaited after pre_stop too
-	told     time.Time // last report of what the stop waits for
-	volumes  *string   // the container's anonymous volumes; nil while unknown
-	exposed  uint16    // the container's ExposedPort; 0 while unknown
+	noPause  bool            // awaitPause has given up, so connections are awaited after pre_stop too
+	told     time.Time       // last report of what the stop waits for
+	volumes  *string         // the container's anonymous volumes; nil while unknown
+	files    api.VolumeFiles // of the running container
+	exposed  uint16          // the container's ExposedPort; 0 while unknown
 	prefetch cell[prefetched]
 	unproven bool // its healthcheck, perhaps the image's, has not passed yet
 	startup  startup
@@ -231,6 +232,7 @@ func (r *taskRunner) record(ctx context.Context, t *api.Task, state api.Containe
 		return nil
 	}
 	r.volumes, r.exposed = &state.AnonymousVolumes, state.ExposedPort
+	r.files = state.Files
 	if state.Phase == api.ContainerExited && state.AnonymousVolumes != "" {
 		err = r.agent.Runtime.AdoptVolumes(ctx, t)
 		if err != nil && !errors.Is(err, api.ErrRuntimeUnavailable) && ctx.Err() == nil {
@@ -243,12 +245,13 @@ func (r *taskRunner) record(ctx context.Context, t *api.Task, state api.Containe
 
 // repeatStatus reports the task's status again if a new view lacks it. A restored or recovered cluster has forgotten
 // reports, and a leader of version 0.1 stores a status without anonymous volumes and exposed port.
-// One of version 0.5 stores it without Listens.
+// One of version 0.5 stores it without Listens and Files.
 func (r *taskRunner) repeatStatus(t *api.Task) {
 	want, _ := r.desired.Get()
 	stored, own := t.Status, r.status
 	behind := stored.State != own.State || stored.Removed != own.Removed || stored.Fetched != own.Fetched
 	sameFacts := stored.AnonymousVolumes == own.AnonymousVolumes && stored.ExposedPort == own.ExposedPort && stored.Listens == own.Listens
+	sameFacts = sameFacts && stored.Files == own.Files
 	lacksFacts := !own.State.Terminal() && !sameFacts
 	if behind && want != r.compared || !behind && lacksFacts {
 		r.agent.reports.status(r.id, own)
@@ -266,6 +269,7 @@ func (r *taskRunner) report(s api.TaskStatus) {
 	if r.volumes != nil {
 		s.AnonymousVolumes = *r.volumes
 	}
+	s.Files = r.reportedFiles(s.State)
 	s.ExposedPort, s.Restarts, s.Closing = r.exposed, r.status.Restarts, r.status.Closing
 	s.AwaitsPeers = s.AwaitsPeers || r.status.AwaitsPeers
 	s.OutOfMemory = s.OutOfMemory || r.status.OutOfMemory
@@ -276,10 +280,21 @@ func (r *taskRunner) report(s api.TaskStatus) {
 		return
 	}
 	sameNews := next.Message == r.status.Message && next.OutOfMemory == r.status.OutOfMemory && next.Listens == r.status.Listens
-	sameNews = sameNews && next.AwaitsPeers == r.status.AwaitsPeers
+	sameNews = sameNews && next.AwaitsPeers == r.status.AwaitsPeers && next.Files == r.status.Files
 	if next.Fetched == r.status.Fetched && (sameNews || next.State != r.status.State) {
 		next.At = r.agent.Now().UTC().Round(0)
 	}
 	r.status = next
 	r.agent.reports.status(r.id, next)
+}
+
+// reportedFiles returns api.TaskStatus.Files for a report. A starting task is still making its files, so they would
+// only cause more reports.
+func (r *taskRunner) reportedFiles(state api.TaskState) api.VolumeFiles {
+	becomesReady := state == api.TaskRunning && r.status.State != api.TaskRunning
+	isKnown := r.files != api.VolumeFiles{}
+	if becomesReady || state == api.TaskRunning && isKnown {
+		return r.files
+	}
+	return r.status.Files
 }

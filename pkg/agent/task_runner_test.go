@@ -88,3 +88,29 @@ func TestUnchangedTaskWakesNobody(t *testing.T) {
 		}
 	}
 }
+
+// The status says which volumes have files from the task's first readiness on, and keeps that after its end.
+func TestFilesAreReported(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, c := newMachine(), newCluster()
+		defer run(t, m, c)()
+		task := assigned("a", "n1")
+		task.Status.Files = api.VolumeFiles{Empty: "/of/the/last/task"}
+		c.put(task)
+		running := reaches(t, c, "a", api.TaskRunning)
+		if running.Files != (api.VolumeFiles{}) {
+			t.Errorf("a task whose node cannot tell has %+v", running.Files)
+		}
+		time.Sleep(time.Minute)
+		files := api.VolumeFiles{Filled: "/data", Empty: "/more"}
+		m.set("a", func(s *api.ContainerState) { s.Files = files })
+		time.Sleep(time.Minute)
+		if got := c.status("a"); got.Files != files || !got.At.Equal(running.At) {
+			t.Errorf("after the first write: %+v; it has run since %v", got, running.At)
+		}
+		m.set("a", func(s *api.ContainerState) { s.Phase, s.ExitCode, s.Files = api.ContainerExited, 1, api.VolumeFiles{} })
+		if got := reaches(t, c, "a", api.TaskFailed).Files; got != files {
+			t.Errorf("after its end: %+v", got)
+		}
+	})
+}

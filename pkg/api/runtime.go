@@ -67,6 +67,7 @@ type ContainerState struct {
 	HealthOutput     string // of the last probe, at most 4 KiB
 	ContainerID      string
 	AnonymousVolumes string       // as in TaskStatus
+	Files            VolumeFiles  // of a running container
 	ExposedPort      uint16       // as in TaskStatus
 	Exposed          *[]PortRange // by the image; nil: none. A pointer, so that states can be compared
 	Attended         bool         // this process has started it for a user

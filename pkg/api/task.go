@@ -271,6 +271,9 @@ type TaskStatus struct {
 	// Closing asks the leader to close the task's endpoint, because the stop signal is due. It counts these requests,
 	// and 0 withdraws one. Older nodes and leaders leave it 0.
 	Closing int `json:"closing,omitempty"`
+	// Files says which volumes had files when the task last ran. Before that, it is from the slot's last task on the
+	// node. Older nodes and leaders leave it empty.
+	Files VolumeFiles `json:"files,omitzero"`
 }
 
 // ListenScope says whether clients can reach a task on the ports of its service's ports, routes or expose.

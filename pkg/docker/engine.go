@@ -66,6 +66,7 @@ type Engine struct {
 	keptLogs  sync.Mutex  // held while whole logs are added or pruned
 	ended     endedSet
 	removals  removals
+	files     fileWatch
 	// outOfMemory holds the IDs of containers with an "oom" event. Docker 20.10 does not
 	// set OOMKilled if the event arrives after the container has exited.
 	outOfMemory sync.Map

@@ -61,10 +61,15 @@ func (e *Engine) states(ctx context.Context, labels ...string) (map[api.TaskID]a
 				return err
 			}
 			id := api.TaskID(c.Labels[LabelTask])
+			isSandbox := c.Labels[LabelRole] == RoleSandbox
+			var files api.VolumeFiles
+			if !isSandbox {
+				files = e.files.of(id, &res.Container)
+			}
 			mu.Lock()
 			defer mu.Unlock()
 			s := states[id]
-			if c.Labels[LabelRole] == RoleSandbox {
+			if isSandbox {
 				addSandbox(&s, res.Container.State)
 				s.NetworkMode = api.NetworkMode(c.Labels[labelNetwork])
 			} else {
@@ -72,6 +77,7 @@ func (e *Engine) states(ctx context.Context, labels ...string) (map[api.TaskID]a
 				e.addPauses(&s, id, &res.Container)
 				_, s.Attended = e.attended.Load(id)
 				s.AnonymousVolumes = anonymousTargets(res.Container.Mounts)
+				s.Files = files
 				addExposed(&s, res.Container.Config)
 				s.StartPeriod = startPeriod(res.Container.Config)
 				_, oom := e.outOfMemory.Load(c.ID)

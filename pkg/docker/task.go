@@ -162,6 +162,7 @@ func (e *Engine) removeParts(ctx context.Context, id api.TaskID, containers []co
 		return err
 	}
 	e.attended.Delete(id)
+	e.files.forget(id)
 	if err := e.RemoveFiles(id); err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // Watch calls notify with the task whose containers were started, exited, were removed, ran
-// out of memory, or changed health. The first call has an empty ID and comes when the event
+// out of memory, changed health, or got or lost their volumes' files. The first call has an empty ID and comes when the event
 // stream is open: the caller must then read the current state with Tasks, and misses
 // nothing later. Watch returns when ctx ends or the stream breaks, always with an error.
 // notify must not block.
@@ -35,8 +35,12 @@ func (e *Engine) Watch(ctx context.Context, notify func(api.TaskID)) error {
 	e.run.Store(&engineRun{})
 	defer e.run.Store(nil)
 	notify("")
+	looks := time.NewTicker(lookInterval)
+	defer looks.Stop()
 	for {
 		select {
+		case <-looks.C:
+			e.files.lookAgain(notify)
 		case ev := <-events.Messages:
 			e.lastEvent.Store(ev.TimeNano)
 			switch ev.Action {

@@ -105,7 +105,15 @@ func hasEntry(ctx context.Context, dir string, matches func(*entry) bool) (has b
 	return has, err
 }
 
-// HasData reports whether a tree has a regular file that is not empty.
+// maxEmptyEntries is the most directories, links and empty files that a tree without data has.
+const maxEmptyEntries = 1000
+
+// HasData reports whether a tree has a regular file that is not empty, or many other entries. So its cost does not
+// grow with the tree.
 func HasData(ctx context.Context, dir string) (bool, error) {
-	return hasEntry(ctx, dir, func(e *entry) bool { return e.is(unix.S_IFREG) && e.stat.Size > 0 })
+	seen := 0
+	return hasEntry(ctx, dir, func(e *entry) bool {
+		seen++
+		return e.is(unix.S_IFREG) && e.stat.Size > 0 || seen > maxEmptyEntries
+	})
 }

@@ -122,7 +122,7 @@ var rules = map[string]rule{
 	"pkg/door/http1": {outside: []string{"golang.org/x/net/http/httpguts"}},
 
 	// The Docker Engine: tasks, images and builds, and what they share.
-	"pkg/docker": {ours: dockerPart("pkg/docker/images", "pkg/docker/internal/logfiles", "pkg/freezer"), outside: []string{"github.com/moby/moby", "github.com/moby/go-archive", "github.com/moby/sys", "github.com/moby/term",
+	"pkg/docker": {ours: dockerPart("pkg/docker/images", "pkg/docker/internal/logfiles", "pkg/freezer", "pkg/tree"), outside: []string{"github.com/moby/moby", "github.com/moby/go-archive", "github.com/moby/sys", "github.com/moby/term",
 		"github.com/containerd/errdefs",
 		"github.com/containerd/containerd/api", "google.golang.org/grpc"}},
 	"pkg/docker/images": {ours: dockerPart("pkg/input"), outside: []string{"github.com/moby/moby", "github.com/moby/docker-image-spec", "github.com/klauspost/compress",
