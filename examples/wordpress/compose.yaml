@@ -1,6 +1,7 @@
 # A blog: WordPress and its database.
 #
-#   orch deploy -c examples/wordpress/compose.yaml
+#   cd examples/wordpress
+#   orch deploy
 #
 # Every node answers https://blog.internal, with a certificate of the cluster's own CA. For a public
 # blog, point a DNS name at the nodes, and set BLOG_HOST and DB_PASSWORD in a file .env beside this

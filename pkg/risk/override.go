@@ -92,9 +92,11 @@ func Override(in Input, stack string, offers map[string]MirrorOffer, report *api
 	o := override{in, stack, offers, volume.Read(in.Snapshot)}
 	file := yamlLines{
 		"# Protects the stack " + stack + " against the loss of a machine. Save it as safe.yaml,",
-		"# and name it after the stack's own files in each deploy:",
+		"# and name it after the stack's own files in .env. On Windows, write ; in place of the colon:",
 		"#",
-		"#   orch deploy -c compose.yaml -c safe.yaml " + stack,
+		"#   COMPOSE_FILE=compose.yaml:safe.yaml",
+		"#",
+		"# Then `orch deploy " + stack + "` reads all files. A deploy with -c reads only those that it names.",
 		"",
 	}
 	var volumes yamlLines

@@ -85,6 +85,8 @@ func followOnLaptop(t *testing.T) {
 			continue
 		case strings.HasPrefix(step.command, "orch cluster create"):
 			step.command += " --yes" // in place of the reader's answer
+		case strings.HasPrefix(step.command, "cd "): // each command has a new shell, which reads the profile
+			step.command += " && echo cd $PWD >>" + dir + "/profile"
 		case strings.HasPrefix(step.command, "curl"):
 			step.shows = []string{"HTTP/2 200"}
 		}

@@ -64,8 +64,8 @@ func (t *trial) createByHand(ctx context.Context, packages string) error {
 	}
 	steps[0].command = strings.Replace(steps[0].command, "dist/", packages+"/", 1)
 	return t.follow(ctx, append(steps,
-		step{[]string{"n1"}, "orch deploy -c hello.yaml"},
-		step{[]string{"n1"}, `orch deploy -c - <<-END
+		step{on: []string{"n1"}, command: "orch deploy -c hello.yaml"},
+		step{on: []string{"n1"}, command: `orch deploy -c - <<-END
 			name: names
 			services:
 			  web:
@@ -103,9 +103,9 @@ func (t *trial) remove(ctx context.Context, empty string) error {
 	// Not every cluster has a context on the laptop.
 	steps = slices.DeleteFunc(steps, func(s step) bool { return s.on[0] == laptopName })
 	return t.follow(ctx, slices.Concat(
-		[]step{{[]string{"n1"}, empty}},
+		[]step{{on: []string{"n1"}, command: empty}},
 		steps,
-		[]step{{[]string{"n1", "n2", "n3"}, "rm -f orch_*.deb"}}))
+		[]step{{on: []string{"n1", "n2", "n3"}, command: "rm -f orch_*.deb"}}))
 }
 
 var joinToken = regexp.MustCompile(`orch1-\S+@\S+`)

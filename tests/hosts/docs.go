@@ -28,11 +28,31 @@ var (
 type step struct {
 	on      []string // names of machines; none: in the repository
 	command string
+	dir     string // that the page has entered on the laptop before; empty: none
+}
+
+// inDir returns the command for a new shell.
+func (s step) inDir() string {
+	if s.dir == "" {
+		return s.command
+	}
+	return "cd " + s.dir + " && " + s.command
 }
 
 func (s step) String() string { return strings.Join(s.on, " ") + "$ " + s.command }
 
 var prompt = regexp.MustCompile(`^(laptop|(?:n\d )*n\d)?\$ (.+?)(?:  +# .*)?$`) // with a comment
+
+var entersDir = regexp.MustCompile(`(?m)^laptop\$ cd (\S+)`)
+
+// lastDir returns the last directory that a text enters on the laptop; "" if there is none.
+func lastDir(text string) string {
+	matches := entersDir.FindAllStringSubmatch(text, -1)
+	if len(matches) == 0 {
+		return ""
+	}
+	return matches[len(matches)-1][1]
+}
 
 // openPorts returns the command that opens the ports between nodes, as a page has it in a table.
 func openPorts(firewall string) (string, error) {
@@ -76,10 +96,12 @@ func readSteps(page string, blocks ...string) ([]step, error) {
 		if at < 0 {
 			return nil, fmt.Errorf("%s has no block with %q", page, command)
 		}
+		above := strings.Join(all[:at], "")
 		for line := range strings.Lines(all[at]) {
 			if match := prompt.FindStringSubmatch(strings.TrimSpace(line)); match != nil && !strings.HasPrefix(match[2], "make dist") {
-				steps = append(steps, step{on: strings.Fields(match[1]), command: match[2]})
+				steps = append(steps, step{on: strings.Fields(match[1]), command: match[2], dir: lastDir(above)})
 			}
+			above += line
 		}
 	}
 	return steps, nil

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -21,6 +22,25 @@ func TestDocsHaveTheCommands(t *testing.T) {
 		if _, err := closePorts(firewall); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+// Each command has a new shell, so it must enter the directory of the earlier commands.
+func TestReadmeStaysInTheExample(t *testing.T) {
+	t.Chdir("../..")
+	steps, err := readSteps(readmePage, "orch cluster create", "orch risks")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var deploys []string
+	for _, s := range steps {
+		if strings.HasPrefix(s.command, "orch deploy") {
+			deploys = append(deploys, s.inDir())
+		}
+	}
+	const want = "cd examples/wordpress && orch deploy"
+	if diff := cmp.Diff([]string{want, want}, deploys); diff != "" {
+		t.Error(diff)
 	}
 }
 

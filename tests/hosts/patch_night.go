@@ -14,7 +14,7 @@ import (
 
 const (
 	// mostFixes is the number of commands after the deploy that may be needed to protect the blog.
-	mostFixes = 6
+	mostFixes = 7
 	// outageAim is for a whole `orch cluster reboot`. A longer outage is printed, and does not fail.
 	outageAim = 15 * time.Second
 
@@ -90,7 +90,7 @@ func (n *night) protectBlog(ctx context.Context) error {
 	}
 	n.verdict("`orch risks` finds the unprotected blog", n.refuses(ctx, "orch risks --exit-code", "no backup of blog_db", "no backup of blog_files", "nobody is told"))
 	for _, s := range fixes {
-		if _, err := n.typeIn(ctx, readersValues.Replace(s.command)); err != nil {
+		if _, err := n.typeIn(ctx, readersValues.Replace(s.inDir())); err != nil {
 			return err
 		}
 	}
@@ -99,7 +99,10 @@ func (n *night) protectBlog(ctx context.Context) error {
 	if err := n.importWhoami(ctx); err != nil {
 		return err
 	}
-	_, err = n.typeIn(ctx, "cat safe.yaml && orch service create --name hello --replicas 2 --publish 8080:80 traefik/whoami:v1.10 && orch risks")
+	later := step{dir: fixes[0].dir, command: "cat safe.yaml && orch deploy --plan --exit-code && rm safe.yaml .env"}
+	_, err = n.typeIn(ctx, later.inDir())
+	n.verdict("a later deploy keeps the protection", err)
+	_, err = n.typeIn(ctx, "orch service create --name hello --replicas 2 --publish 8080:80 traefik/whoami:v1.10 && orch risks")
 	return err
 }
 

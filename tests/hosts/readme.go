@@ -64,7 +64,7 @@ func (t *trial) typeReadme(ctx context.Context) (took time.Duration, err error) 
 			}
 		}
 		start, downloads := time.Now(), t.relay.downloading()
-		if _, err := t.typeIn(ctx, s.command); err != nil {
+		if _, err := t.typeIn(ctx, s.inDir()); err != nil {
 			return 0, err
 		}
 		took += time.Since(start) - (t.relay.downloading() - downloads)
