@@ -21,7 +21,7 @@ import (
 
 var (
 	database = api.OpenPort{Service: "db", Port: api.Port{Published: 15432, Target: 5432, Protocol: api.TCP}}
-	website  = api.OpenPort{Service: "web", Port: api.Port{Published: 8082, Target: 80, Protocol: api.TCP}}
+	website  = api.OpenPort{Service: "web", Port: api.Port{Published: 443, Target: 80, Protocol: api.TCP}}
 )
 
 func (m machine) bypassed(blocked []netip.Prefix, ports ...api.OpenPort) (found *api.Bypassed) {
@@ -57,7 +57,7 @@ const (
 	ufwDocker = ufw + engine + `iptables -N ufw-docker-logging-deny; iptables -A ufw-docker-logging-deny -j DROP
 		iptables -A DOCKER-USER -j ufw-user-forward; iptables -A DOCKER-USER -s 10.0.0.0/8 -j RETURN
 		iptables -A DOCKER-USER -p tcp --syn -d 172.16.0.0/12 -j ufw-docker-logging-deny; iptables -A DOCKER-USER -j RETURN
-		iptables -A ufw-user-forward -p tcp --dport 8082 -j ACCEPT
+		iptables -A ufw-user-forward -p tcp --dport 443 -j ACCEPT
 		`
 	fail2ban = "iptables -N f2b-x; iptables -A f2b-x -s 203.0.113.9 -j REJECT; iptables -A f2b-x -j RETURN\n"
 )
@@ -71,10 +71,10 @@ var bypassCases = map[string]struct {
 	"default ufw":       {ufw + engine, []string{"db [] iptables -P INPUT DROP"}},
 	"default firewalld": {firewalld, []string{"db [] nft rule inet firewalld filter_IN_public reject"}},
 	"default nftables":  {"nft '" + filterTable + "'", []string{"db [] nft chain inet filter input { policy drop }"}},
-	"ufw allow":         {ufw + "iptables -A ufw-user-input -p tcp -m multiport --dports 15000:16000,8082 -j ACCEPT", nil},
+	"ufw allow":         {ufw + "iptables -A ufw-user-input -p tcp -m multiport --dports 15000:16000,443 -j ACCEPT", nil},
 	"ufw allow from": {ufw + "iptables -A ufw-user-input -p tcp --dport 15432 -s 198.51.100.0/24 -j ACCEPT; iptables -A ufw-user-input -s 203.0.113.5 -j ACCEPT",
 		[]string{"db [198.51.100.0/24 203.0.113.5/32] iptables -A ufw-user-input -s 198.51.100.0/24"}},
-	"ufw allow in on": {ufw + "iptables -A ufw-user-input -i vpn0 -p tcp -m multiport --dports 15432,8082 -j ACCEPT",
+	"ufw allow in on": {ufw + "iptables -A ufw-user-input -i vpn0 -p tcp -m multiport --dports 15432,443 -j ACCEPT",
 		[]string{"db [10.8.0.0/24] iptables -A ufw-user-input -i vpn0", "web [10.8.0.0/24] "}},
 	"ufw deny from": {ufw + "iptables -A ufw-user-input -s 203.0.113.9 -j DROP; iptables -A ufw-user-input -p tcp --dport 15432 -j ACCEPT",
 		[]string{"ban [203.0.113.9/32] iptables -A ufw-user-input -s 203.0.113.9/32 -j DROP"}},
@@ -82,9 +82,9 @@ var bypassCases = map[string]struct {
 	"the container's port": {engine + "iptables -A DOCKER-USER -i eth0 -p tcp --dport 5432 ! -s 198.51.100.0/24 -j DROP",
 		[]string{"db [10.8.0.0/24 198.51.100.0/24] iptables -A DOCKER-USER ! -s 198.51.100.0/24 -i eth0"}},
 	"exceptions by the container's port": {engine + "iptables -A DOCKER-USER -p tcp --dport 5432 -s 198.51.100.0/24 -j RETURN\n" +
-		"iptables -A DOCKER-USER -p tcp --dport 8082 -j RETURN; iptables -A DOCKER-USER -j DROP", []string{"db [198.51.100.0/24] "}},
+		"iptables -A DOCKER-USER -p tcp --dport 443 -j RETURN; iptables -A DOCKER-USER -j DROP", []string{"db [198.51.100.0/24] "}},
 	"the original port": {engine + "iptables -A DOCKER-USER -m iprange --src-range 198.51.100.2-198.51.100.4 -j RETURN\n" +
-		"iptables -A DOCKER-USER -p tcp -m conntrack --ctorigdstport 8082 --ctdir ORIGINAL -m comment --comment '-j ACCEPT' -j DROP",
+		"iptables -A DOCKER-USER -p tcp -m conntrack --ctorigdstport 443 --ctdir ORIGINAL -m comment --comment '-j ACCEPT' -j DROP",
 		[]string{"web [198.51.100.2/31 198.51.100.4/32] "}},
 	"iptables-legacy": {strings.ReplaceAll(engine+"iptables -A DOCKER-USER -p tcp --dport 15432 ! -s 198.51.100.7 -j DROP", "iptables", "iptables-legacy"),
 		[]string{"db [198.51.100.7/32] "}},
@@ -101,7 +101,7 @@ var bypassCases = map[string]struct {
 		insert rule inet firewalld filter_INPUT_ZONES ip saddr 198.51.100.0/24 goto inner'`, []string{"db [198.51.100.0/24] "}},
 	"sets and maps": {`nft 'table inet f { set office { type ipv4_addr; flags interval; elements = { 198.51.100.0/25, 203.0.113.5 }; }
 		chain db { ip saddr @office accept; }
-		chain in { type filter hook input priority 0; policy drop; ct state vmap { established : accept, invalid : drop }; tcp dport vmap { 8082 : accept, 15432 : jump db }; }; }'`,
+		chain in { type filter hook input priority 0; policy drop; ct state vmap { established : accept, invalid : drop }; tcp dport vmap { 443 : accept, 15432 : jump db }; }; }'`,
 		[]string{"db [198.51.100.0/25 203.0.113.5/32] nft rule inet f db ip saddr @office accept"}},
 	"CrowdSec in nftables": {`nft 'table ip crowdsec { set crowdsec-blacklists { type ipv4_addr; flags timeout; elements = { 203.0.113.9 timeout 1h }; }
 		chain crowdsec-chain { type filter hook input priority -10; ip saddr @crowdsec-blacklists counter drop; }; }'`,
@@ -109,7 +109,7 @@ var bypassCases = map[string]struct {
 	"CrowdSec in iptables": {engine + "for chain in INPUT DOCKER-USER; do iptables -I $chain -m set --match-set crowdsec-blacklists src -j DROP; done",
 		[]string{"ban CrowdSec[203.0.113.8/30] iptables -A INPUT -m set --match-set crowdsec-blacklists src -j DROP"}},
 	"fail2ban for ssh": {fail2ban + "iptables -I INPUT -p tcp -m multiport --dports 22 -j f2b-x", nil},
-	"fail2ban for the web": {ufw + fail2ban + "iptables -I INPUT -p tcp -m multiport --dports 8082 -j f2b-x; iptables -A ufw-user-input -p tcp --dport 15432 -j ACCEPT",
+	"fail2ban for the web": {ufw + fail2ban + "iptables -I INPUT -p tcp -m multiport --dports 443 -j f2b-x; iptables -A ufw-user-input -p tcp --dport 15432 -j ACCEPT",
 		[]string{"ban fail2ban[203.0.113.9/32] iptables -A f2b-x -s 203.0.113.9/32"}},
 }
 
@@ -134,6 +134,23 @@ func TestBypassed(t *testing.T) {
 				t.Errorf("after the advice: %q", left)
 			}
 		})
+	}
+}
+
+// Only the published ports 80 and 443 are public by intent. Adminer on 8081:8080 is not.
+func TestDefaultClosesOtherWebPorts(t *testing.T) {
+	m := newMachine(t)
+	m.run("sh -e", "ip link add vpn0 up type bridge\n"+ufw+engine)
+	var ports []api.OpenPort
+	for _, pair := range [][2]uint16{{80, 8080}, {443, 8443}, {8081, 8080}, {8082, 80}, {8000, 3000}, {8443, 443}} {
+		ports = append(ports, api.OpenPort{Service: "web", Port: api.Port{Published: pair[0], Target: pair[1], Protocol: api.TCP}})
+	}
+	var got []uint16
+	for _, p := range m.bypassed(nil, ports...).Ports {
+		got = append(got, p.Port.Published)
+	}
+	if diff := cmp.Diff([]uint16{8081, 8082, 8000, 8443}, got); diff != "" {
+		t.Errorf("bypassed ports (-want +got):\n%s", diff)
 	}
 }
 

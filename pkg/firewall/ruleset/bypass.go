@@ -27,8 +27,8 @@ type Node struct {
 // maxAllow is the number of ranges that are still worth writing into a compose file.
 const maxAllow = 40
 
-// webPorts are public by intent, unless a rule names them.
-var webPorts = []uint16{80, 443, 8000, 8080, 8443}
+// webPorts are the published ports that are public by intent, unless a rule names them.
+var webPorts = []uint16{80, 443}
 
 // Bypassed returns the rules that would refuse clients of these ports, if the firewall saw their packets.
 func (s *Ruleset) Bypassed(node Node, ports []api.OpenPort) *api.Bypassed {
@@ -103,7 +103,7 @@ func (s *Ruleset) judgeDevice(d Device, ipv6 bool, published api.Port, bans *ban
 	}
 	walks := s.walks(p, published.Target)
 	// The default of INPUT says nothing about a web site, nor about a port that has rules for containers.
-	isWeb := slices.Contains(webPorts, published.Published) || slices.Contains(webPorts, published.Target)
+	isWeb := slices.Contains(webPorts, published.Published)
 	ignoreDefault := isWeb || slices.ContainsFunc(walks, func(w *walk) bool { return w.hook != input && (w.closed || w.namesPort) })
 	j.admitted = p.everybody()
 	var byHand []span
