@@ -125,6 +125,12 @@ func (s *ServiceSpec) HasNetRules() bool {
 	return s.Reach != nil || s.Connections != Rate{} || s.Rules() > 0 || s.HasRates() || s.HasListRules()
 }
 
+// HasLimits reports whether the service, one of its ports or one of its routes limits the rate of a client.
+func (s *ServiceSpec) HasLimits() bool {
+	limitsPort := slices.ContainsFunc(s.Ports, func(p Port) bool { return p.Limit.Count > 0 })
+	return limitsPort || s.Connections.Count > 0 || s.HasRates()
+}
+
 // keepClientRules returns an earlier spec with the allow, the limits and the exemptions of s, if they can be enforced there.
 func (s *ServiceSpec) keepClientRules(earlier ServiceSpec) ServiceSpec {
 	if earlier.Task.NetworkMode == NetworkHost {

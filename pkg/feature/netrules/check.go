@@ -41,7 +41,7 @@ func check(p *change.Plan) error {
 		if svc.Spec.Connections != (api.Rate{}) && len(svc.Spec.Ports) == 0 && !svc.Spec.HasRates() {
 			p.Warn("service %s has neither ports nor host names, so x-orch.limit has no effect", svc.Spec.Name)
 		}
-		if svc.Spec.Exempt != "" && !hasLimits(&svc.Spec) {
+		if svc.Spec.Exempt != "" && !svc.Spec.HasLimits() {
 			p.Warn("service %s has neither a limit nor a rate, so x-orch.exempt has no effect", svc.Spec.Name)
 		}
 		if reach := svc.Spec.Reach; reach != nil && !reach.Learn && !reflect.DeepEqual(old.Reach, reach) && svc.Spec.PreStartStep == nil && svc.Spec.Task.Attended == nil {
@@ -49,11 +49,6 @@ func check(p *change.Plan) error {
 		}
 	}
 	return nil
-}
-
-func hasLimits(spec *api.ServiceSpec) bool {
-	limitsPort := slices.ContainsFunc(spec.Ports, func(p api.Port) bool { return p.Limit.Count > 0 })
-	return limitsPort || spec.Connections.Count > 0 || spec.HasRates()
 }
 
 func countRules(snap *api.Snapshot) (total int) {

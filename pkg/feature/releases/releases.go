@@ -3,7 +3,7 @@
 //	stored.go    the form of a release in the state; encoder.go writes it
 //	record.go    adds a release to a user's change
 //	outcome.go   the leader's step, which records how a release has ended; copies.go keeps old secrets and configs
-//	rollback.go  turns a release into a deploy
+//	rollback.go  turns a release into a deploy; rules.go keeps its ports guarded
 //	undone.go    keeps a rollback from returning to what an earlier one has undone
 //	diff.go      compares two releases
 //	images.go    asks the nodes for the images of releases

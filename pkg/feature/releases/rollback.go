@@ -49,6 +49,9 @@ func planRollback(snap *api.Snapshot, req *api.RollBackStackRequest) (*rollback,
 	if req.To == 0 {
 		b.warnOfSkipped(h[at+1:len(h)-1], h.undone())
 	}
+	if err := b.keepRules(h[at:].newestFirst); err != nil {
+		return nil, err
+	}
 	b.keepSettings()
 	b.keepPolicies()
 	return b, cmp.Or(b.addNetworks(c.Networks), b.addFiles(c.Files))

@@ -1,0 +1,128 @@
+package releases
+
+import (
+	"cmp"
+	"iter"
+	"net/netip"
+	"slices"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/find"
+)
+
+// A rollback opens no port. Each port and service keeps the rules for clients of its last form, which is today's
+// unless it was removed since. The release's rules apply only where the last form has none.
+
+// forms has the services of a stack today, and then in each release back to the rollback's target.
+type forms [][]api.ServiceSpec
+
+// keepRules gives the restored services their last rules for clients. since yields the releases, the newest first.
+func (b *rollback) keepRules(since iter.Seq2[[]api.ServiceSpec, error]) error {
+	var today []api.ServiceSpec
+	for _, svc := range find.Services(b.snap, b.Stack) {
+		today = append(today, svc.Spec)
+	}
+	all := forms{today}
+	for specs, err := range since {
+		if err != nil {
+			return err
+		}
+		all = append(all, specs)
+	}
+	for i := range b.Services {
+		spec := &b.Services[i]
+		last := all.lastService(spec.Name)
+		if spec.Task.NetworkMode != api.NetworkHost {
+			b.keepPortRules(spec, all)
+			b.keepLimit(spec, last)
+		} else if slices.ContainsFunc(last.Ports, isGuarded) {
+			return api.Errorf(api.CodeConflict, "release %d runs %s with network_mode: host, which would end the x-orch.allow of its port: "+
+				"guard the port in the nodes' firewalls, deploy the service without allow, and roll back with --to %[1]d", b.RollbackTo, spec.Name)
+		}
+	}
+	return nil
+}
+
+func (b *rollback) keepPortRules(spec *api.ServiceSpec, all forms) {
+	ports := slices.Clone(spec.Ports)
+	for i := range ports {
+		port := &ports[i]
+		last, number := all.lastPort(spec, *port), cmp.Or(port.Published, port.Target)
+		if isGuarded(last) && last.Allow != port.Allow {
+			port.Allow = last.Allow
+			b.warn("service %s: port %d keeps its newer x-orch.allow (%s); only a deploy changes that", spec.Name, number, last.Allow)
+		}
+		if last.Limit.Count > 0 && last.Limit != port.Limit {
+			port.Limit = last.Limit
+			b.warn("service %s: port %d keeps its newer x-orch.limit (%v); only a deploy changes that", spec.Name, number, last.Limit)
+		}
+	}
+	spec.Ports = ports
+}
+
+// keepLimit keeps the service's limit, and the exemptions from all its limits.
+func (b *rollback) keepLimit(spec, last *api.ServiceSpec) {
+	if last.Connections.Count > 0 && last.Connections != spec.Connections {
+		spec.Connections = last.Connections
+		b.warn("service %s keeps its newer x-orch.limit (%v); only a deploy changes that", spec.Name, last.Connections)
+	}
+	if last.HasLimits() {
+		spec.Exempt = last.Exempt
+	}
+}
+
+// isGuarded reports whether a port refuses some clients. Users write 0.0.0.0/0 to say that a port is public.
+func isGuarded(port api.Port) bool {
+	everybody := netip.PrefixFrom(netip.IPv4Unspecified(), 0)
+	return port.Allow != "" && !slices.Contains(port.Allow.Ranges(), everybody)
+}
+
+// lastService returns the last form of a service of the target.
+func (all forms) lastService(name string) *api.ServiceSpec {
+	for _, specs := range all {
+		for i := range specs {
+			if specs[i].Name == name {
+				return &specs[i]
+			}
+		}
+	}
+	return &api.ServiceSpec{}
+}
+
+// lastPort returns the last form of a restored service's port.
+func (all forms) lastPort(restored *api.ServiceSpec, port api.Port) api.Port {
+	for _, specs := range all {
+		var found []api.Port
+		for i := range specs {
+			found = append(found, successors(restored, port, &specs[i])...)
+		}
+		if same := slices.IndexFunc(found, port.SamePlace); same >= 0 {
+			return found[same]
+		}
+		if len(found) > 0 {
+			return found[max(0, slices.IndexFunc(found, isGuarded))]
+		}
+	}
+	return port
+}
+
+// successors returns the ports of a later service that stand for a port of the restored one. The port may have got
+// another number, or its service another name.
+func successors(restored *api.ServiceSpec, port api.Port, later *api.ServiceSpec) (ports []api.Port) {
+	for _, p := range later.Ports {
+		sameTarget := p.Target == port.Target && p.Protocol == port.Protocol
+		var stands bool
+		switch {
+		case later.Name != restored.Name:
+			stands = sameTarget && p.Published != 0 && p.SamePlace(port)
+		case p.SamePlace(port):
+			stands = true
+		default:
+			stands = sameTarget && !slices.ContainsFunc(restored.Ports, p.SamePlace)
+		}
+		if stands {
+			ports = append(ports, p)
+		}
+	}
+	return ports
+}
