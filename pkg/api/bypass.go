@@ -30,6 +30,8 @@ type BypassedPort struct {
 	// Admitted is the number of ranges that the rules accept. Allow has them, unless they are too many for a compose file.
 	Admitted int            `json:"admitted"`
 	Allow    []netip.Prefix `json:"allow,omitempty"`
+	// ByDefault: only the default of INPUT closes the port. That default does not apply to Docker's ports either.
+	ByDefault bool `json:"byDefault,omitempty"`
 }
 
 // BypassedBan has the rules of one chain that refuse some clients, and that the cluster does not block.

@@ -154,6 +154,20 @@ func TestDefaultClosesOtherWebPorts(t *testing.T) {
 	}
 }
 
+// orch migrate writes an allow for all rules but the default of INPUT, which Swarm's ports pass too.
+func TestClosedByDefault(t *testing.T) {
+	for name, want := range map[string]bool{
+		"default ufw": true, "default firewalld": true, "default nftables": true,
+		"ufw allow from": false, "ufw-docker": false, "the container's port": false, "mangle": false,
+	} {
+		m := newMachine(t)
+		m.run("sh -e", "ip link add vpn0 up type bridge\n"+bypassCases[name].script)
+		if got := m.bypassed(nil, database).Ports[0].ByDefault; got != want {
+			t.Errorf("%s: ByDefault is %v", name, got)
+		}
+	}
+}
+
 func addCrowdSecSet() error {
 	if err := netlink.IpsetCreate("crowdsec-blacklists", "hash:net", netlink.IpsetCreateOptions{}); err != nil {
 		return err

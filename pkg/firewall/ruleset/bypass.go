@@ -47,7 +47,7 @@ func (s *Ruleset) judgePort(devices []Device, open api.OpenPort, bans *banList) 
 	if ip := open.Port.HostIP; ip.IsValid() && !ip.IsUnspecified() {
 		devices = slices.DeleteFunc(slices.Clone(devices), func(d Device) bool { return !slices.Contains(d.Addrs, ip) })
 	}
-	result := api.BypassedPort{OpenPort: open}
+	result := api.BypassedPort{OpenPort: open, ByDefault: true}
 	var admitted addresses
 	for _, ipv6 := range []bool{false, true} {
 		var ofFamily judgement
@@ -60,6 +60,7 @@ func (s *Ruleset) judgePort(devices []Device, open api.OpenPort, bans *banList) 
 			publicArrives := i == 0 && !ipv6
 			if j.closed && (j.namesPort || publicArrives) {
 				closed = true
+				result.ByDefault = result.ByDefault && !j.onPurpose
 			}
 			if i > 0 {
 				behind := addressesOf(d.Routes...)
@@ -87,6 +88,7 @@ func (s *Ruleset) judgePort(devices []Device, open api.OpenPort, bans *banList) 
 type judgement struct {
 	admitted          addresses
 	closed, namesPort bool
+	onPurpose         bool // more than the default of INPUT closes the port
 	reasons           []string
 }
 
@@ -117,6 +119,7 @@ func (s *Ruleset) judgeDevice(d Device, ipv6 bool, published api.Port, bans *ban
 			continue
 		}
 		j.admitted, j.closed, j.namesPort = j.admitted.and(w.accepted), true, j.namesPort || w.namesPort
+		j.onPurpose = j.onPurpose || w.namesPort || w.hook != input
 		j.reasons = append(j.reasons, w.reasons...)
 	}
 	if j.closed {

@@ -13,6 +13,7 @@ import (
 
 // planMove plans a move, and adds what the leader says about its deploys.
 func (m *migration) planMove(state *planner.State, group planner.Group) *planner.Move {
+	state.Firewalls = m.askFirewalls(planner.PublishedPorts(state, group), state)
 	move := planner.Plan(m.ctx(), state, group, m.options)
 	m.noteOtherImages(move)
 	move.Warnings = m.firewallWarnings(move.Services())

@@ -12,13 +12,36 @@ import (
 	"github.com/orch-dev/orch/pkg/plain"
 )
 
-// firewallWarnings names the rules of the nodes' firewalls that seem to guard the services' ports, and will not in orch.
+// askFirewalls returns State.Firewalls. If the call fails, each node has that error.
+func (m *migration) askFirewalls(ports []api.OpenPort, state *planner.State) map[string]api.Answer[api.Bypassed] {
+	if len(ports) == 0 {
+		return nil
+	}
+	found := make(map[string]api.Answer[api.Bypassed])
+	answers, err := m.askBypassed(ports)
+	if err != nil {
+		for _, n := range state.Orch.Nodes {
+			found[n.Hostname] = api.Answer[api.Bypassed]{Error: err.Error()}
+		}
+		return found
+	}
+	for _, a := range answers.Nodes {
+		found[a.Hostname] = a
+	}
+	return found
+}
+
+func (m *migration) askBypassed(ports []api.OpenPort) (*api.Answers[api.Bypassed], error) {
+	return cli.Call(m.cmd, m.daemon, api.CallAskBypassed, &api.Ask[api.BypassRequest]{Request: api.BypassRequest{Ports: ports}})
+}
+
+// firewallWarnings names the rules of the nodes' firewalls that seem to guard those ports of the services that get no allow.
 func (m *migration) firewallWarnings(services []*planner.Service) []string {
 	ports := planner.OpenPorts(services)
 	if len(ports) == 0 {
 		return nil
 	}
-	answers, err := cli.Call(m.cmd, m.daemon, api.CallAskBypassed, &api.Ask[api.BypassRequest]{Request: api.BypassRequest{Ports: ports}})
+	answers, err := m.askBypassed(ports)
 	if err != nil {
 		return []string{notRead(err.Error())}
 	}

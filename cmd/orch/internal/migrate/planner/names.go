@@ -49,20 +49,6 @@ func portsOf(s *Service) []swarm.PortConfig {
 	return s.Spec.EndpointSpec.Ports
 }
 
-// OpenPorts returns the ports that the services publish, except those whose numbers are still to be chosen.
-func OpenPorts(services []*Service) (open []api.OpenPort) {
-	for _, s := range services {
-		for _, p := range portsOf(s) {
-			port := api.Port{Published: uint16(p.PublishedPort), Target: uint16(p.TargetPort), //nolint:gosec // Swarm has checked them
-				Protocol: protocolOf(p), Host: p.PublishMode == swarm.PortConfigPublishModeHost}
-			if port.Published != 0 {
-				open = append(open, api.OpenPort{Service: s.Spec.Name, Port: port})
-			}
-		}
-	}
-	return open
-}
-
 func (p *planner) checkPorts(s *Service, other *api.Service) {
 	for _, port := range portsOf(s) {
 		host := port.PublishMode == swarm.PortConfigPublishModeHost

@@ -28,6 +28,8 @@ type State struct {
 	Configs  []swarm.Config
 	// Machines has the Swarm's nodes that are also ready nodes of orch, by their ID in Swarm.
 	Machines map[string]*Machine
+	// Firewalls has the nodes' answers about the published ports of the stacks to plan, by hostname in orch.
+	Firewalls map[string]api.Answer[api.Bypassed]
 
 	Orch Cluster
 }
@@ -77,7 +79,7 @@ type Move struct {
 
 	Refusals []string `json:"-"`
 	Notes    []string `json:"-"`
-	Warnings []string `json:"-"` // about ports that the move opens
+	Warnings []string `json:"-"` // about rules of the firewalls that have no guard
 }
 
 // Stack is a stack of Swarm, or a service outside of stacks.
@@ -103,6 +105,8 @@ type Service struct {
 	Volumes []Copy
 	// HasData: the tasks must stay on their nodes, for a local volume or a bind mount.
 	HasData bool
+	// Guards take the place of the firewalls' rules for the service's ports.
+	Guards []Guard `json:",omitempty"`
 }
 
 // Place is the node of a slot.
@@ -202,6 +206,7 @@ func (p *planner) service(svc *swarm.Service) *Service {
 	tasks := p.runningTasks(s)
 	p.planTasks(s, tasks)
 	p.planVolumes(s, tasks)
+	p.planGuards(s)
 	return s
 }
 

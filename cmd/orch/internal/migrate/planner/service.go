@@ -146,6 +146,9 @@ func (w *serviceWriter) ports() {
 		if p.PublishedPort != 0 {
 			port.Published = strconv.FormatUint(uint64(p.PublishedPort), 10)
 		}
+		if allow := w.allowOf(portOf(p)); allow != "" {
+			port.Extensions = types.Extensions{"x-orch": map[string]any{"allow": strings.Split(string(allow), ",")}}
+		}
 		w.out.Ports = append(w.out.Ports, port)
 	}
 }
