@@ -56,8 +56,9 @@ const (
 	ProblemRulesIgnored    ProblemCode = "rules-ignored"
 	ProblemNotifyFailed    ProblemCode = "notify-failed"
 
-	ProblemDatabaseShared   ProblemCode = "database-shared"
-	ProblemDatabaseUnfenced ProblemCode = "database-unfenced"
+	ProblemDatabaseShared    ProblemCode = "database-shared"
+	ProblemDatabaseUnfenced  ProblemCode = "database-unfenced"
+	ProblemDatabaseMisplaced ProblemCode = "database-misplaced"
 
 	ProblemReplicaEjected ProblemCode = "replica-ejected"
 	ProblemPathBroken     ProblemCode = "path-broken"

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
 )
 
@@ -13,7 +14,9 @@ import (
 // later. snap is the state before the change.
 func warnAnonymous(snap *api.Snapshot, svc *api.Service) []string {
 	// A task that waits for the node of its named volume finds its anonymous volumes there, too.
-	if slices.ContainsFunc(svc.Spec.Task.Mounts, isWaitedFor) || svc.Spec.Mode.Global() || svc.Spec.Task.Attended != nil {
+	staysFor := func(m api.Mount) bool { return isWaitedFor(m) && api.Mirrors.Encoded(snap)[m.Source] == nil }
+	stays := slices.ContainsFunc(svc.Spec.Task.Mounts, staysFor) || database.HomeOf(snap, svc, 1) != nil
+	if stays || svc.Spec.Mode.Global() || svc.Spec.Task.Attended != nil {
 		return nil
 	}
 	targets := anonymousTargets(&svc.Spec, find.Tasks(snap, svc.ID))
@@ -32,7 +35,7 @@ func isWaitedFor(m api.Mount) bool {
 }
 
 // anonymousTargets returns the mount points of a service's anonymous volumes: the volumes in
-// its spec, and the volumes that the images of its running tasks declare.
+// its spec, and those of its running tasks that may have files.
 func anonymousTargets(spec *api.ServiceSpec, tasks []*api.Task) (targets []string) {
 	for _, m := range spec.Task.Mounts {
 		if m.Type == api.MountVolume && m.Source == "" {
@@ -40,8 +43,8 @@ func anonymousTargets(spec *api.ServiceSpec, tasks []*api.Task) (targets []strin
 		}
 	}
 	for _, t := range tasks {
-		if isLive(t) && t.Status.AnonymousVolumes != "" {
-			targets = append(targets, strings.Split(t.Status.AnonymousVolumes, ", ")...)
+		if isLive(t) {
+			targets = append(targets, t.Status.AnonymousData().All()...)
 		}
 	}
 	slices.Sort(targets)

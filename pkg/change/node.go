@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/volume"
 )
@@ -63,7 +64,7 @@ func (e Leave) apply(p *Plan) error {
 	}
 	next := *node
 	next.Availability = api.AvailabilityDrain
-	volumes, err := volume.PlanDeparture(p.after, &next, e.Volumes)
+	volumes, err := planDeparture(p.after, &next, e.Volumes)
 	p.Add(append(volumes, api.Change{Node: &next})...)
 	return err
 }
@@ -79,9 +80,19 @@ func (e RemoveNode) apply(p *Plan) error {
 	if node == nil {
 		return nil
 	}
-	volumes, err := volume.PlanDeparture(p.after, node, e.Volumes)
+	volumes, err := planDeparture(p.after, node, e.Volumes)
 	p.Add(append(volumes, api.Change{Node: node, Delete: true})...)
 	return err
+}
+
+// planDeparture applies the fate to all data that only a leaving node has.
+func planDeparture(snap *api.Snapshot, node *api.Node, fate api.VolumeFate) ([]api.Change, error) {
+	volumes, err := volume.PlanDeparture(snap, node, fate)
+	if err != nil {
+		return nil, err
+	}
+	homes, err := database.PlanDeparture(snap, node, fate)
+	return append(homes, volumes...), err
 }
 
 func checkNodeUpdate(req *api.UpdateNodeRequest) error {

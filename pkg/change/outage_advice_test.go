@@ -25,7 +25,7 @@ func TestAdviceOfADrain(t *testing.T) {
 		"anonymous volumes":            {[]string{"db: {image: web, volumes: [/data]}"}, order},
 		"a singleton":                  {[]string{"db: {image: web, x-orch: {singleton: true}}"}, ""},
 		"a database on a share":        {[]string{postgres("db", "nfs", "x-orch: {singleton: false}")}, ""},
-		"a database in a path":         {[]string{postgres("db", "/srv/db")}, ""},
+		"a database in a shared path":  {[]string{postgres("db", "/mnt/db", "x-orch: {singleton: false}")}, ""},
 		"a file of SQLite":             {[]string{"db: {image: web, volumes: ['/srv/app.db:/app.db']}"}, ""},
 		"another program on a share":   {[]string{"db: {image: redis, volumes: ['nfs:/data']}"}, ""},
 		"both replicas on the node":    {[]string{"db: {image: web, deploy: {replicas: 2, update_config: {parallelism: 0}}}"}, order},

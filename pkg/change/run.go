@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
 )
 
@@ -22,6 +23,11 @@ func (e Run) apply(p *Plan) error {
 	next := &api.Service{ID: id, Spec: runSpec(&svc.Spec, id, &e.Run)}
 	next.Spec.Task.Attended.Stack, next.Spec.Task.Attended.Session = svc.Stack, e.Session
 	next.Spec.Task.Attended.Session.At = p.in.Now
+	if other := database.Read(p.after, nil).Beside(next); other != nil {
+		return api.Errorf(api.CodeConflict, "this run would start a second database server on %v, which %s uses: that destroys the data. "+
+			"Give a command, such as a client or a shell, or use `orch exec`. For a repair, first stop the server with `orch service scale %s=0`",
+			other.Directory, p.after.TaskName(other.Task), other.Task.ServiceName)
+	}
 	p.Put(next, api.ActionCreated)
 	return nil
 }

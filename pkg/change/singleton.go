@@ -26,7 +26,7 @@ func (p *Plan) SettleSingleton(old *api.Service, spec api.ServiceSpec) api.Servi
 }
 
 // deploySingleton is SettleSingleton for a spec as its user has declared it. It also warns about a bind mount that
-// a task could leave behind.
+// several nodes may have.
 func (p *Plan) deploySingleton(old *api.Service, spec api.ServiceSpec) api.ServiceSpec {
 	if _, undecided := database.Undecided(&spec); !undecided || staysSingleton(old, &spec) {
 		return p.keepSingleton(old, spec)
@@ -41,8 +41,8 @@ func (p *Plan) deploySingleton(old *api.Service, spec api.ServiceSpec) api.Servi
 		}
 		return database.AsAutoSingleton(spec)
 	case dir.Mount.Type == api.MountBind:
-		p.Warn("service %s keeps a database in %v, and its task can move to another node. There it starts without the data, or as a second server if the nodes share that path. "+
-			"Keep the task on one node with deploy.placement.constraints, or set x-orch: {singleton: true} for a shared path", spec.Name, dir)
+		p.Warn("service %s keeps a database in %v, and several nodes suit it. Its first task may get any of them. Later tasks wait for that node, unless Docker's API has made the service. "+
+			"Choose the node with deploy.placement.constraints, or set x-orch: {singleton: true} for a shared path", spec.Name, dir)
 	}
 	return p.keepSingleton(old, spec)
 }

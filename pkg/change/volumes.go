@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
 )
@@ -32,8 +31,8 @@ func (f *forecast) copiesOf(t *api.Task) (copies []volumeCopy) {
 			copies = append(copies, volumeCopy{volume: name, node: node.ID})
 		}
 	}
-	for target := range strings.SplitSeq(t.Status.AnonymousVolumes, ", ") {
-		if target != "" && !replacesAnonymous(&t.Spec, target) {
+	for _, target := range t.Status.AnonymousData().All() {
+		if !replacesAnonymous(&t.Spec, target) {
 			copies = append(copies, volumeCopy{target, node.ID, t.ServiceID, t.Slot})
 		}
 	}

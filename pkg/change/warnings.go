@@ -10,6 +10,7 @@ import (
 	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/orchestrator"
+	"github.com/orch-dev/orch/pkg/scheduler"
 )
 
 // warnings words the consequences that a user may not expect. A stop-first update of a single replica is
@@ -164,6 +165,8 @@ func (f *forecast) warnStuck(svc *api.Service, c *api.Consequences) (warnings []
 		switch names := some(tasks[w]); {
 		case w.Kept:
 			warnings = append(warnings, fmt.Sprintf("%s: %s %s", state, names, w.Reason))
+		case path.IsAbs(w.Volume):
+			warnings = append(warnings, fmt.Sprintf("%s: %s can run only on %s, which has %s", state, names, w.Node, f.awaitedDatabase(svc)))
 		case w.Volume != "":
 			warnings = append(warnings, fmt.Sprintf("%s: %s can run only on %s, which has the volume %s (%s)", state, names, w.Node, w.Volume, w.Reason))
 		default:
@@ -178,6 +181,16 @@ func (f *forecast) warnStuck(svc *api.Service, c *api.Consequences) (warnings []
 		warnings = append(warnings, fmt.Sprintf("%s: the tasks of its remaining slots have ended, and its restart policy starts no others; `orch restart %s` does", state, name))
 	}
 	return warnings
+}
+
+// awaitedDatabase names the files that a service's task waits for in the end, and the way out.
+func (f *forecast) awaitedDatabase(svc *api.Service) string {
+	for _, t := range f.live[svc.ID] {
+		if home := scheduler.AwaitedDatabase(f.snap, t, f.now); home != nil {
+			return fmt.Sprintf("%v. To go on without that node: %s", home, home.WayOut())
+		}
+	}
+	return "its database"
 }
 
 // some lists the first names.

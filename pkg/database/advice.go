@@ -6,12 +6,16 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// Problems reports servers that share a directory. It also reports a server that could run twice after its node is lost.
+// Problems reports servers that share a directory, that write beside their volume, or that could run twice after their
+// node is lost.
 func (s *State) Problems() (problems []api.Problem) {
 	for _, share := range s.Sharing() {
 		problems = append(problems, s.ProblemOf(share))
 	}
 	for _, svc := range api.Sorted(s.snap.Services) {
+		if all := s.MisplacedOf(svc); len(all) > 0 {
+			problems = append(problems, all[0].Problem(svc.Spec.Name))
+		}
 		dir, movable := s.Movable(&svc.Spec)
 		if !movable || svc.Spec.Replicas == 0 || s.Scope(dir) != Shared {
 			continue
@@ -38,5 +42,18 @@ func (s *State) ProblemOf(share Share) api.Problem {
 		Kind: api.KindService, Name: svc.Spec.Name, Code: api.ProblemDatabaseShared,
 		Why: fmt.Sprintf("%s and %s both run a database server on %v, which destroys the data", s.snap.TaskName(share.First), s.snap.TaskName(share.Second), share.Directory),
 		Do:  fmt.Sprintf("%s. Then check the data, or restore a backup. If both may write, %s", stop, share.Directory.HowToAllow()),
+	}
+}
+
+// Problem words a misplaced database.
+func (m *Misplaced) Problem(service string) api.Problem {
+	harm := "Mirrors, moves and restores of that lack the database"
+	if !m.InVolume {
+		harm = "Its next task starts with an empty database"
+	}
+	return api.Problem{
+		Kind: api.KindService, Name: service, Code: api.ProblemDatabaseMisplaced,
+		Why: fmt.Sprintf("its database is %s. %s", m.Where(), harm),
+		Do:  fmt.Sprintf("%s, and deploy. That starts an empty database, so first %s: see \"Files in the wrong place\" in the guide to databases", m.Fix(), m.HowToKeep()),
 	}
 }

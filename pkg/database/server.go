@@ -1,10 +1,13 @@
-// Package database keeps two database servers off one directory. It is a planner. It recognises MySQL, MariaDB,
+// Package database keeps each database server alone on its own files. It is a planner. It recognises MySQL, MariaDB,
 // PostgreSQL and MongoDB by a task's mounts and command:
 //
 //	server.go     says whether a task is a server, and which directory it has
 //	state.go      says which nodes see the same directory
 //	conflicts.go  finds specs whose servers cannot have a directory each; a change must not add one
 //	tasks.go      says which task keeps a new server off a node, and which servers share a directory today
+//	run.go        says whether a task of `orch run` would be a second server
+//	misplaced.go  finds servers that write beside their volume
+//	home.go       says which node a server waits for, if no named volume has its files; home_plan.go records that
 //	singleton.go  says which servers must be singletons
 //	advice.go     words the problems
 package database
@@ -41,7 +44,7 @@ type Data struct {
 // Find returns the data of a task that runs a server. It returns false for other tasks, and for a server whose files
 // belong to its slot or container anyway, as in an anonymous volume.
 func Find(spec *api.TaskSpec) (Data, bool) {
-	if len(spec.Mounts) == 0 || spec.Attended != nil {
+	if len(spec.Mounts) == 0 || informs(spec) {
 		return Data{}, false
 	}
 	data := locate(spec)
@@ -82,10 +85,8 @@ func isInner(m, other *api.Mount) bool {
 
 // chosenDir returns the directory that the spec tells its server to use; "" for the image's default.
 func chosenDir(spec *api.TaskSpec) string {
-	if len(spec.Command) > 0 {
-		if match := dataFlag.FindStringSubmatch(strings.Join(spec.Command, " ")); match != nil {
-			return path.Clean(match[1])
-		}
+	if dir := flaggedDir(spec); dir != "" {
+		return dir
 	}
 	for _, variable := range spec.Env {
 		if dir, is := strings.CutPrefix(variable, "PGDATA="); is && path.IsAbs(dir) {
@@ -95,18 +96,30 @@ func chosenDir(spec *api.TaskSpec) string {
 	return ""
 }
 
+// flaggedDir returns the directory that the command names; "" if there is none.
+func flaggedDir(spec *api.TaskSpec) string {
+	_, command := programOf(spec)
+	if match := dataFlag.FindStringSubmatch(strings.Join(command, " ")); match != nil {
+		return path.Clean(match[1])
+	}
+	return ""
+}
+
 // runsServer reports whether a task of a database's image starts the server, and not a tool or a shell.
 func runsServer(spec *api.TaskSpec) bool {
-	if len(spec.Command) == 0 || strings.HasPrefix(spec.Command[0], "-") {
+	_, command := programOf(spec)
+	if len(command) == 0 || strings.HasPrefix(command[0], "-") {
 		return true
 	}
-	return startsServer.MatchString(strings.Join(spec.Command, " "))
+	return startsServer.MatchString(strings.Join(command, " "))
 }
 
 // alike reports whether both images are certainly servers. The image of a backup tool may mount a server's
 // directory too, and start without a command.
 func alike(a, b *api.TaskSpec) bool {
-	if (hasOwnProgram(a) || hasOwnProgram(b)) && !slices.Equal(a.Entrypoint, b.Entrypoint) {
+	first, _ := programOf(a)
+	second, _ := programOf(b)
+	if (hasOwnProgram(a) || hasOwnProgram(b)) && !slices.Equal(first, second) {
 		return false
 	}
 	return repository(a.Image) == repository(b.Image) || serverImage.MatchString(a.Image) && serverImage.MatchString(b.Image)
@@ -114,10 +127,11 @@ func alike(a, b *api.TaskSpec) bool {
 
 // hasOwnProgram reports whether a task's entrypoint is not known to start a server. It may be a tool, or a wrapper.
 func hasOwnProgram(spec *api.TaskSpec) bool {
-	if len(spec.Entrypoint) == 0 || strings.HasSuffix(spec.Entrypoint[0], "entrypoint.sh") {
+	entrypoint, command := programOf(spec)
+	if len(entrypoint) == 0 || strings.HasSuffix(entrypoint[0], "entrypoint.sh") {
 		return false
 	}
-	return !startsServer.MatchString(strings.Join(slices.Concat(spec.Entrypoint, spec.Command), " "))
+	return !startsServer.MatchString(strings.Join(slices.Concat(entrypoint, command), " "))
 }
 
 // repository returns an image's name without tag and digest.

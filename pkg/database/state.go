@@ -19,6 +19,8 @@ type State struct {
 	noted   Paths    // by services; see SharesPath
 	servers []server // see tasks.go
 	listed  bool     // servers is filled
+
+	ready map[api.ServiceID]map[api.SlotKey]*api.Task // see lastReady
 }
 
 // Read returns the state of a snapshot. found may be nil, and overrides what the snapshot says about paths.

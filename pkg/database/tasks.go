@@ -46,9 +46,9 @@ func (s *State) list() {
 		if len(t.Spec.Mounts) == 0 {
 			continue
 		}
-		node, svc := s.snap.Nodes[t.NodeID], s.snap.Services[t.ServiceID]
+		node := s.snap.Nodes[t.NodeID]
 		dir, isServer := DirectoryOf(t, node)
-		if !isServer || node == nil || svc != nil && svc.Spec.Mode.Job() {
+		if !isServer || node == nil || s.isJob(t) {
 			continue
 		}
 		s.servers = append(s.servers, server{task: t, dir: dir})
@@ -75,7 +75,7 @@ func goesOn(t, next *api.Task) bool {
 // keepsDirectory reports whether a task's service still has its slot, with the same directory and one writer.
 func (s *State) keepsDirectory(t *api.Task) bool {
 	svc := s.snap.Services[t.ServiceID]
-	if svc == nil {
+	if svc == nil || t.Spec.Attended != nil { // a run ends, so others wait for that
 		return false
 	}
 	hasSlot := t.Slot >= 1 && t.Slot <= svc.Spec.Replicas
@@ -175,7 +175,11 @@ func (s *State) rivals(t *api.Task, on *api.Node) (dir Directory, rivals []serve
 	}
 	s.list()
 	for _, other := range s.servers {
-		if other.task.ID != t.ID && other.dir.Same(dir) && !s.isExempt(other.task, other.dir) {
+		if other.task.ID == t.ID || !other.dir.Same(dir) || s.isExempt(other.task, other.dir) {
+			continue
+		}
+		isRun := t.Spec.Attended != nil || other.task.Spec.Attended != nil // which may be a shell or a tool
+		if !isRun || alike(&t.Spec, &other.task.Spec) {
 			rivals = append(rivals, other)
 		}
 	}
@@ -185,7 +189,13 @@ func (s *State) rivals(t *api.Task, on *api.Node) (dir Directory, rivals []serve
 // isExempt reports whether a task's service is a job, or allows several writers.
 func (s *State) isExempt(t *api.Task, dir Directory) bool {
 	svc := s.snap.Services[t.ServiceID]
-	return svc != nil && (svc.Spec.Mode.Job() || AllowsMany(&svc.Spec, dir.Mount))
+	return s.isJob(t) || svc != nil && AllowsMany(&svc.Spec, dir.Mount)
+}
+
+// isJob reports whether a task belongs to a job other than that of `orch run`.
+func (s *State) isJob(t *api.Task) bool {
+	svc := s.snap.Services[t.ServiceID]
+	return svc != nil && svc.Spec.Mode.Job() && t.Spec.Attended == nil
 }
 
 // Share is a directory that the servers of two slots have.

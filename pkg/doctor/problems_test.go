@@ -56,7 +56,7 @@ tasks-failing tasks-waiting server-exited fails-clients route-broken job-failed 
 volume-filling mirror-down mirror-single mirror-differed
 transfer-stuck backup-failed backup-overdue verify-failed state-not-saved store-not-pruned address-unheld address-held-twice
 address-conflict address-hook-failed no-entrance rules-ignored notify-failed
-database-shared database-unfenced
+database-shared database-unfenced database-misplaced
 replica-ejected path-broken table-full
 mirror-no-image reboot-unfinished
 network-failed`

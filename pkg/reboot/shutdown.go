@@ -7,6 +7,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/volume"
 )
@@ -85,16 +86,21 @@ func anyStays(snap *api.Snapshot, but api.NodeID) bool {
 const quickLease = 15 * time.Second
 
 // keepsDataByStaying reports whether a drain would part a task from files that it keeps without one. Anonymous volumes
-// and the node's paths do not tie a task to the node. But nothing replaces the task while its lease lasts, or while
-// the cluster has no leader.
+// and the node's paths tie only a database to the node. But nothing replaces another task while its lease lasts, or
+// while the cluster has no leader.
 func keepsDataByStaying(snap *api.Snapshot, id api.NodeID) bool {
 	staying := find.ReadyNodes(snap, func(n *api.Node) bool { return find.IsManager(n) && n.ID != id && !ShutsDown(snap, n.ID) })
 	if len(staying) >= api.Quorum(len(snap.Managers())) && snap.Cluster.LeaseTimeout <= quickLease {
 		return false
 	}
 	return slices.ContainsFunc(api.Sorted(snap.Tasks), func(t *api.Task) bool {
-		hasFiles := t.Status.AnonymousVolumes != "" || len(change.WritablePaths(&api.ServiceSpec{Task: t.Spec})) > 0
-		return t.NodeID == id && t.Slot != 0 && !t.HasEnded() && hasFiles
+		if t.NodeID != id || t.Slot == 0 || t.HasEnded() {
+			return false
+		}
+		svc := snap.Services[t.ServiceID]
+		waitsForNode := svc != nil && database.HomeOf(snap, svc, t.Slot) != nil
+		hasFiles := t.Status.AnonymousData() != "" || len(change.WritablePaths(&api.ServiceSpec{Task: t.Spec})) > 0
+		return hasFiles && !waitsForNode
 	})
 }
 

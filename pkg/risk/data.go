@@ -18,12 +18,13 @@ import (
 // lostData is the data that only the lost machine has.
 type lostData struct {
 	*loss
-	records *volume.Records
-	copies  []*volume.Copy
+	records   *volume.Records
+	databases *database.State
+	copies    []*volume.Copy
 }
 
 func (l *loss) lostData() lostData {
-	d := lostData{loss: l, records: volume.Read(l.Snapshot)}
+	d := lostData{loss: l, records: volume.Read(l.Snapshot), databases: database.Read(l.Snapshot, nil)}
 	if l.handsOver {
 		return d
 	}
@@ -50,10 +51,14 @@ func (d lostData) risksOf(svc *api.Service, staysDown bool) (risks []api.Risk) {
 			risks = append(risks, *r)
 		}
 	}
+	misplaced := d.misplacedOn(svc)
+	if misplaced != nil && (!d.handsOver || !misplaced.InVolume) { // after a reboot, its task returns to an anonymous volume
+		add(cmp.Or(misplaced.Path, misplaced.Mount.Target), lostMisplaced(svc, misplaced, staysDown))
+	}
 	for i := range svc.Spec.Task.Mounts {
 		m := &svc.Spec.Task.Mounts[i]
 		for _, c := range d.copies {
-			if d.uses(svc, m, c) {
+			if d.uses(svc, m, c) && !isInVain(m, misplaced) {
 				add(c.Volume, d.lostCopy(svc, c, staysDown))
 			}
 		}
@@ -69,8 +74,12 @@ func (d lostData) risksOf(svc *api.Service, staysDown bool) (risks []api.Risk) {
 		return risks
 	}
 	const namedVolume = "keep the data in a named volume"
-	if path := database.NodePathOf(&svc.Spec); path != "" && !slices.Contains(svc.SharedPaths, path) && len(risks) == 0 {
-		add(path, riskOf(svc, api.RiskDataLoss, "loses its data in the node's path "+path, namedVolume))
+	if path := database.NodePathOf(&svc.Spec); d.isOnlyIn(svc, path) && misplaced == nil {
+		r := riskOf(svc, api.RiskDataLoss, "loses its data in the node's path "+path, namedVolume)
+		if r.StaysDown = staysDown; staysDown {
+			r.Then = svc.Spec.Name + " is down, and its data in the node's path " + path + " is gone"
+		}
+		add(path, r)
 	}
 	for _, path := range change.WritablePaths(&svc.Spec) { // for a loss, this is an open question; a reboot can still ask
 		if d.handsOver && !isOfSystem(path) && !slices.Contains(svc.SharedPaths, path) {
@@ -78,11 +87,41 @@ func (d lostData) risksOf(svc *api.Service, staysDown bool) (risks []api.Risk) {
 		}
 	}
 	for _, t := range d.served[svc.ID] {
-		if targets := t.Status.AnonymousVolumes; t.NodeID == d.node.ID && targets != "" {
+		if targets := string(t.Status.AnonymousData()); t.NodeID == d.node.ID && targets != "" {
 			add(targets, riskOf(svc, api.RiskDataLoss, "loses its data in the anonymous volume "+targets, namedVolume))
 		}
 	}
 	return risks
+}
+
+// isOnlyIn reports whether a database's path is the node's own, and no named volume with a row of its own.
+func (d lostData) isOnlyIn(svc *api.Service, path string) bool {
+	if path == "" || slices.Contains(svc.SharedPaths, path) {
+		return false
+	}
+	data, _ := database.Serves(&svc.Spec)
+	return !slices.ContainsFunc(d.copies, func(c *volume.Copy) bool { return d.uses(svc, data.Mount, c) })
+}
+
+// misplacedOn returns the service's misplaced database on the lost machine, or nil.
+func (d lostData) misplacedOn(svc *api.Service) *database.Misplaced {
+	for _, m := range d.databases.MisplacedOf(svc) {
+		if m.Node == d.node.ID {
+			return m
+		}
+	}
+	return nil
+}
+
+// lostMisplaced describes the loss of a database that its volume's mirror and backups lack.
+func lostMisplaced(svc *api.Service, m *database.Misplaced, staysDown bool) *api.Risk {
+	gone := "loses its database"
+	if staysDown {
+		gone = "is down, and its database is gone"
+	}
+	r := riskOf(svc, api.RiskDataLoss, gone+": that is "+m.Where(), m.Fix()+": see `orch doctor`")
+	r.StaysDown = staysDown
+	return r
 }
 
 // uses reports whether a service's mount is a copy, in a slot that the service has. A service that is scaled to

@@ -2,6 +2,7 @@ package risk
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -85,7 +86,10 @@ func (l *loss) obstacle(svc *api.Service) (why, fix string) {
 		if t.ServiceID != svc.ID || t.Status.State != api.TaskPending {
 			continue
 		}
-		if name, _ := scheduler.Awaits(end, t, l.after.Now); name != "" {
+		switch name, _ := scheduler.Awaits(end, t, l.after.Now); {
+		case path.IsAbs(name):
+			return "it waits for the node with its database in " + name, "keep the database in a mirrored volume"
+		case name != "":
 			return l.volumeObstacle(svc, name)
 		}
 		return t.Reason, suitableNode

@@ -122,6 +122,7 @@ func (o override) volume(v *stackVolume) (lines yamlLines) {
 	if !settings.hasKeys() {
 		return settings
 	}
+	settings = append(o.doubts(v), settings...)
 	var entry yamlLines
 	key, hasUsualName := strings.CutPrefix(name, o.stack+"_")
 	if !hasUsualName || !plainWord.MatchString(key) {
@@ -134,12 +135,24 @@ func (o override) volume(v *stackVolume) (lines yamlLines) {
 	return lines
 }
 
+// doubts returns comments on data that may not be in a volume.
+func (o override) doubts(v *stackVolume) (lines yamlLines) {
+	if why := v.whyInVain(o.Snapshot); why != "" && o.records.Mirror(v.mount.Source) != nil {
+		lines.comment("The mirror cannot take over: %s.", why)
+	}
+	if question := questionOnFiles(o.Snapshot, v.users[0], &v.mount); question != "" {
+		lines.comment("orch cannot know %s.", question)
+	}
+	return lines
+}
+
 var notInKey = regexp.MustCompile(`[^\w.-]+`)
 
 func (o override) mirror(v *stackVolume) (lines yamlLines) {
 	name := v.mount.Source
 	server, product := v.server()
 	offer, isOffered := o.offers[name]
+	refusal := cmp.Or(v.whyInVain(o.Snapshot), offer.Refusal)
 	spec := api.MirrorSpec{Size: offer.Size, SelfFlush: product.FlushesCommits}
 	switch m := o.records.Mirror(name); {
 	case m != nil && m.Stack != o.stack:
@@ -151,8 +164,8 @@ func (o override) mirror(v *stackVolume) (lines yamlLines) {
 	case !isOffered:
 		lines.comment("%s gets no mirror, because its risk is accepted.", name)
 		return lines
-	case offer.Refusal != "":
-		lines.comment("%s gets no mirror: %s.", name, offer.Refusal)
+	case refusal != "":
+		lines.comment("%s gets no mirror: %s.", name, refusal)
 		return lines
 	default:
 		lines.comment("A second node has a copy, and takes over. The tasks stop once, while %s are copied.", overview.Bytes(offer.Data))
@@ -195,6 +208,9 @@ func (o override) backup(v *stackVolume) (lines yamlLines) {
 		}
 	case v.accepts(api.RiskNoBackup):
 		lines.comment("%s gets no backups, because that risk is accepted.", name)
+		return lines
+	case v.isMissed(o.Snapshot):
+		lines.comment("%s gets no backups, because the database is not in it.", name)
 		return lines
 	case policy.Store == "":
 		lines.comment("%s gets no backups, because there is no store for it. Run %s, and print this file again.", name, createStore)

@@ -5,6 +5,7 @@
 //	loss.go       the rehearsal of one loss
 //	outages.go    the services and addresses that are down afterwards
 //	data.go       the data that is gone, and its backups
+//	files.go      whether a volume has what its services write
 //	setup.go      what the cluster lacks, whichever machine is lost
 //	unknown.go    what the forecast cannot know
 //	accept.go     the risks that users have accepted

@@ -51,8 +51,7 @@ func TestForecast(t *testing.T) {
 			"n1 | restart | blog_web is down until it has started on n2",
 		}},
 		"a database in a node's path": {file: "services: {db: {image: mariadb, volumes: ['/srv/db:/var/lib/mysql']}}", want: []string{
-			"n1 | data-loss | blog_db loses its data in the node's path /srv/db | keep the data in a named volume",
-			"n1 | restart | blog_db is down until it has started on n2",
+			"n1 | data-loss | blog_db is down, and its data in the node's path /srv/db is gone | keep the data in a named volume",
 		}},
 		"a file server on a node": {
 			file: "services: {web: {image: web, volumes: ['files:/f'], deploy: {replicas: 2}}}\nvolumes: {files: {driver_opts: {type: nfs, o: addr=192.0.2.3, device: ':/f'}}}",

@@ -11,7 +11,7 @@ import (
 // openQuestions returns what the forecast assumes about this cluster without knowing it.
 func openQuestions(in Input) (questions []api.OpenQuestion) {
 	add := func(stack, text string) {
-		if q := (api.OpenQuestion{Stack: stack, Text: text}); !slices.Contains(questions, q) {
+		if q := (api.OpenQuestion{Stack: stack, Text: text}); text != "" && !slices.Contains(questions, q) {
 			questions = append(questions, q)
 		}
 	}
@@ -33,6 +33,8 @@ func openQuestions(in Input) (questions []api.OpenQuestion) {
 				add(svc.Stack, "whether the storage behind the volume "+m.Source+" outlives a machine")
 			case m.Type == api.MountBind && !svc.Spec.Mode.Global() && !isOfSystem(m.Source):
 				add(svc.Stack, "whether "+svc.Spec.Name+" finds the same files in "+m.Source+" on another node")
+			default:
+				add(svc.Stack, questionOnFiles(in.Snapshot, svc, m))
 			}
 		}
 	}

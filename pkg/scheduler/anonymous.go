@@ -8,7 +8,7 @@ import (
 
 // Anonymous volumes stay on the node where a slot's task ran. The slot's next task goes there too,
 // if the node suits it. Otherwise it goes to another node with empty volumes: only named volumes
-// are waited for.
+// and databases are waited for.
 
 // homeFor returns where the task must go; nil if any node will do.
 func (f *fit) homeFor(t *api.Task) *home {
@@ -36,21 +36,21 @@ func (f *fit) anonymousHome(t *api.Task) *home {
 	return h
 }
 
-// inherited returns the anonymous volumes that a task of the slot finds on node i.
-func (f *fit) inherited(slot, i int) string {
+// inherited returns the anonymous volumes that a task of the slot finds on node i, and their files.
+func (f *fit) inherited(slot, i int) (string, api.VolumeFiles) {
 	if last := f.lastRun(slot); last != nil && last.node == i {
-		return last.task.Status.AnonymousVolumes
+		return last.task.Status.AnonymousVolumes, last.task.Status.Files
 	}
-	return ""
+	return "", api.VolumeFiles{}
 }
 
 // leftBehind tells the user which anonymous volumes a task of the slot does not find on node i.
 func (f *fit) leftBehind(slot, i int) string {
 	last := f.lastRun(slot)
-	if last == nil || last.node == i || last.task.Status.AnonymousVolumes == "" {
+	if last == nil || last.node == i || last.task.Status.AnonymousData() == "" {
 		return ""
 	}
-	return fmt.Sprintf("; the task starts with empty volumes, the data of %s stays on %s", last.task.Status.AnonymousVolumes, f.nodes[last.node].Hostname)
+	return fmt.Sprintf("; the task starts with empty volumes, the data of %s stays on %s", last.task.Status.AnonymousData(), f.nodes[last.node].Hostname)
 }
 
 // lastRun returns the slot's newest task that had its volumes, or nil. The status of a rejected

@@ -69,16 +69,17 @@ func Refusals(snap *api.Snapshot, node api.NodeID, now time.Time) map[api.Servic
 	return out
 }
 
-// Unsuitable says why nodes could not run another task of a service, even if they had its volumes. Nodes that could
-// are omitted.
+// Unsuitable says why nodes could not run another task of a service, even if they had its named volumes. Nodes that
+// could are omitted.
 func Unsuitable(snap *api.Snapshot, svc *api.Service, now time.Time) map[api.NodeID]string {
 	f := newPlanner(newIndex(snap), now).fit(svc)
 	f.places = places{} // the task may be the next one of any slot
 	another := f.withSidecars(&api.Task{ServiceID: svc.ID, Spec: svc.Spec.Task})
 	f.about(&another.Spec)
-	out := map[api.NodeID]string{}
+	another.Slot = 1
+	out, files := map[api.NodeID]string{}, f.homeOfDatabase(another)
 	for i, n := range f.nodes {
-		if v := f.verdictOf(another, nil, i); v != nil {
+		if v := f.verdictOf(another, files, i); v != nil {
 			out[n.ID] = v.sentence()
 		}
 	}
@@ -109,17 +110,26 @@ func (s *Scheduler) Awaits(snap *api.Snapshot, now time.Time) func(*api.Task) (v
 }
 
 func (f *fit) awaitsVolume(t *api.Task) (volume, where string) {
-	h := f.homeOf(f.withSidecars(t))
+	h := f.awaitedHome(t)
 	if h == nil {
 		return "", ""
+	}
+	return h.volume, h.names(f.planner)
+}
+
+// awaitedHome returns a task's home if none of its nodes takes the task; otherwise nil.
+func (f *fit) awaitedHome(t *api.Task) *home {
+	h := f.homeOf(f.withSidecars(t))
+	if h == nil {
+		return nil
 	}
 	f.spec = nil // the previous task may be of another version
 	f.about(&t.Spec)
 	f.consider(t)
 	if slices.ContainsFunc(h.nodes, func(i int) bool { return f.objection(&t.Spec.Reservations, i) == nil }) {
-		return "", ""
+		return nil
 	}
-	return h.volume, h.names(f.planner)
+	return h
 }
 
 // VolumeMove is the move of a volume's copy between two nodes, by their hostnames.

@@ -236,7 +236,7 @@ func (f *fit) verdictOf(t *api.Task, home *home, i int) *verdict {
 		return v
 	}
 	if home != nil && !slices.Contains(home.nodes, i) {
-		return same(filterVolume, "without the volume "+home.volume+", which is on "+home.names(f.planner))
+		return same(filterVolume, "without "+home.data()+", which is on "+home.names(f.planner))
 	}
 	return f.objection(&t.Spec.Reservations, i)
 }

@@ -127,7 +127,8 @@ func (f *fit) assign(t *api.Task, c choice) *api.Task {
 	if owner := f.ownerOf(t); owner != nil {
 		next.NetworkOf = owner.ID
 	}
-	next.Status = api.TaskStatus{State: api.TaskAssigned, At: f.now, AnonymousVolumes: f.inherited(t.Slot, c.node)}
+	next.Status = api.TaskStatus{State: api.TaskAssigned, At: f.now}
+	next.Status.AnonymousVolumes, next.Status.Files = f.inherited(t.Slot, c.node)
 	if code := api.ReasonOf(t.Reason); code == api.ReasonNoNode || code == api.ReasonWaiting {
 		next.Reason = "" // other reasons, such as why the task was created, stay
 	}

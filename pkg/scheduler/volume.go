@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
@@ -24,6 +25,16 @@ type home struct {
 	follows bool        // all volumes are mirrors, which leave a node together with their tasks
 	apart   string      // where the volume is, if the task can use none of its nodes
 	reunion *VolumeMove // with apart: brings the volume to the task's other volumes
+	// database is set if volume is the path of a database's files, and no named volume.
+	database *database.Home
+}
+
+// data names what the home has.
+func (h *home) data() string {
+	if h.database != nil {
+		return h.database.String()
+	}
+	return "the volume " + h.volume
 }
 
 // names lists the home's nodes for the user.
@@ -84,11 +95,14 @@ func (x *index) noteVolumes(i int, t *api.Task, by int) {
 // says.
 func isLocal(m api.Mount) bool { return m.NamedVolume() && !m.Shared }
 
-// homeOf returns the nodes that have all of the task's named volumes, or nil if the task may run anywhere.
+// homeOf returns the nodes that have the task's database and all its named volumes, or nil if the task may run anywhere.
 // The task waits for a volume without an available node, and also if its volumes are on different nodes:
 // elsewhere it would find one of them empty.
 func (p *planner) homeOf(t *api.Task) *home {
-	var all *home
+	all := p.homeOfDatabase(t)
+	if all != nil && !slices.ContainsFunc(all.nodes, p.takesTasks) {
+		return all
+	}
 	for i := range t.Spec.Mounts {
 		m := &t.Spec.Mounts[i]
 		if !isLocal(*m) {
@@ -105,11 +119,11 @@ func (p *planner) homeOf(t *api.Task) *home {
 			both := slices.DeleteFunc(slices.Clone(h.nodes), func(i int) bool { return !slices.Contains(all.nodes, i) })
 			if len(both) == 0 {
 				return &home{
-					volume: h.volume, apart: h.names(p) + ", while the volume " + all.volume + " is on " + all.names(p),
+					volume: h.volume, apart: h.names(p) + ", while " + all.data() + " is on " + all.names(p),
 					reunion: p.reunite(h, all),
 				}
 			}
-			all = &home{volume: all.volume, nodes: both, held: slices.Concat(all.held, h.held), follows: all.follows && h.follows}
+			all = &home{volume: all.volume, nodes: both, held: slices.Concat(all.held, h.held), follows: all.follows && h.follows, database: all.database}
 		}
 	}
 	return all
@@ -117,7 +131,7 @@ func (p *planner) homeOf(t *api.Task) *home {
 
 // reunite returns a move that brings the volume of one home to the other; nil if neither volume can move.
 func (p *planner) reunite(from, to *home) *VolumeMove {
-	if len(p.shared.Nodes[from.volume]) > 0 {
+	if len(p.shared.Nodes[from.volume]) > 0 && to.database == nil {
 		from, to = to, from
 	}
 	source, target := slices.IndexFunc(from.nodes, p.takesTasks), slices.IndexFunc(to.nodes, p.takesTasks)
@@ -178,9 +192,9 @@ func (f *fit) placeHome(t *api.Task, h *home) (int, string) {
 	case best < 0:
 		return -1, cmp.Or(f.awaitsWork(t, h), f.unplaceable(t, h))
 	case slices.Contains(h.held, best):
-		return -1, api.ReasonWaiting.Text(fmt.Sprintf("node %s, which has returned but not yet ended the last task with the volume %s", f.nodes[best].Hostname, h.volume))
+		return -1, api.ReasonWaiting.Text(fmt.Sprintf("node %s, which has returned but not yet ended the last task with %s", f.nodes[best].Hostname, h.data()))
 	}
-	return best, "the node has the volume " + h.volume
+	return best, "the node has " + h.data()
 }
 
 // awaitsWork returns the reason of a task whose volume is held at its home, or "". The work may give the task another

@@ -68,7 +68,7 @@ var rules = map[string]rule{
 	// Planners that run other planners.
 	"pkg/change":    {pure: true, ours: []string{"pkg/api", "pkg/capacity", "pkg/database", "pkg/find", "pkg/ipam", "pkg/network", "pkg/orchestrator", "pkg/reconcile", "pkg/scheduler", "pkg/volume", "consensus/store"}},
 	"pkg/reconcile": {pure: true, ours: []string{"pkg/api", "pkg/ipam", "pkg/orchestrator", "pkg/scheduler"}},
-	"pkg/reboot":    {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/find", "pkg/orchestrator", "pkg/volume"}},
+	"pkg/reboot":    {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/database", "pkg/find", "pkg/orchestrator", "pkg/volume"}},
 	"pkg/risk":      {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/database", "pkg/find", "pkg/network", "pkg/overview", "pkg/reboot", "pkg/scheduler", "pkg/volume"}},
 	"pkg/plain":     {pure: true},
 	"pkg/sizing":    {pure: true},
@@ -224,7 +224,7 @@ var rules = map[string]rule{
 	"cmd/orch/internal/cliflag":    {outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/clitest":    {ours: []string{"pkg/api", "pkg/overview", "pkg/pki", "pkg/rpc"}},
 	"cmd/orch/internal/contexts":   {ours: append(commandLine("humanize", "remote"), "pkg/api", "pkg/input", "pkg/pki", "pkg/rpc"), outside: []string{"github.com/gofrs/flock"}},
-	"cmd/orch/internal/converge":   {ours: append(commandLine("cli", "cliflag", "humanize", "retry", "terminal"), "pkg/api", "pkg/overview", "pkg/rpc"), outside: []string{"github.com/spf13"}},
+	"cmd/orch/internal/converge":   {ours: append(commandLine("cli", "cliflag", "humanize", "retry", "terminal"), "pkg/api", "pkg/database", "pkg/overview", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/filter":     {ours: commandLine(), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/fit":        {pure: true, ours: commandLine()},
 	"cmd/orch/internal/httpcmd":    {ours: append(commandLine("cli", "cliflag", "filter", "fit", "table", "templates"), "pkg/api", "pkg/overview", "pkg/plain"), outside: []string{"github.com/spf13"}},

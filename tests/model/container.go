@@ -108,6 +108,7 @@ func (c *container) run() {
 		SandboxRunning: true, NetNS: c.state.NetNS, NetworkMode: c.task.Spec.NetworkMode,
 		Phase: api.ContainerRunning, ContainerID: c.id(), StartedAt: m.clock.Now().Round(0),
 	}
+	c.reportDatabaseFiles()
 	if check := c.task.Spec.Health; check != nil && len(check.Test) > 0 && check.Test[0] != "NONE" {
 		c.state.Health = api.HealthStarting
 		c.later(3*time.Second, func() { c.setHealth(!p.sick) })

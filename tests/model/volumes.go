@@ -200,7 +200,7 @@ func (r engineClient) MadeVolumes(ctx context.Context, names []string) ([]api.Ma
 	return made, err
 }
 
-// SweepVolumes does nothing: the model has no anonymous volumes.
+// SweepVolumes does nothing: the model keeps no anonymous volumes.
 func (engineClient) SweepVolumes(context.Context, time.Time, func(api.ServiceID, int) bool) error {
 	return nil
 }

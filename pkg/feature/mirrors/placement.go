@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/reboot"
 	"github.com/orch-dev/orch/pkg/scheduler"
 	"github.com/orch-dev/orch/pkg/volume"
@@ -26,7 +27,7 @@ func (g *group) target(crowded map[api.NodeID]bool) target {
 		}
 	}
 	present := g.presentNode()
-	if _, at := g.plainVolume(); at != "" && (at == present || g.canKeepCopies(at)) {
+	if at := g.boundTo(); at != "" && (at == present || g.canKeepCopies(at)) {
 		return target{node: at, reason: reasonTogether}
 	}
 	stay := target{node: present, reason: reasonTogether}
@@ -116,6 +117,25 @@ func (g *group) servesTasks() bool {
 // hasAllCurrent reports whether a node has a current copy of each member that has a primary.
 func (g *group) hasAllCurrent(id api.NodeID) bool {
 	return !slices.ContainsFunc(g.members, func(m *api.Mirror) bool { return m.Primary.Node != "" && !hasCurrent(m, id) })
+}
+
+// boundTo returns the node with data that the group's services need beside their mirrors; "" if there is none.
+func (g *group) boundTo() api.NodeID {
+	if home := g.databaseHome(); home != nil {
+		return home.Node
+	}
+	_, at := g.plainVolume()
+	return at
+}
+
+// databaseHome returns the files of one of the group's databases that no named volume has, or nil.
+func (g *group) databaseHome() *database.Home {
+	for _, svc := range g.services {
+		if home := database.HomeOf(g.snap, svc, 1); home != nil {
+			return home
+		}
+	}
+	return nil
 }
 
 // plainVolume returns a volume that binds one of the group's services to a node, and that node if there is one yet.

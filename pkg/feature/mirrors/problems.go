@@ -178,6 +178,9 @@ func (g *group) whyLost(m *api.Mirror) (why, do string) {
 		}
 		return "node " + m.Primary.Hostname + " is down, and no other node with a current copy is ready", do
 	}
+	if home := g.databaseHome(); home != nil {
+		return fmt.Sprintf("node %s is down, and its tasks also need %v there", m.Primary.Hostname, home), "bring the node back. Otherwise " + home.WayOut()
+	}
 	if plain, at := g.plainVolume(); at != "" {
 		return fmt.Sprintf("node %s is down, and its tasks also need the plain volume %s there", m.Primary.Hostname, plain),
 			fmt.Sprintf("bring the node back, or go on with the current copy on %s after `orch volume restore %s` or `orch volume forget %[2]s`", m.Second.Hostname, plain)

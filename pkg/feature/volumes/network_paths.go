@@ -155,7 +155,7 @@ func notePaths(snap *api.Snapshot, found database.Paths) (changes []api.Change) 
 	return changes
 }
 
-// databaseProblems returns the database servers that share a directory, or may do so after the loss of a node.
+// databaseProblems returns the database servers whose files are in danger.
 func databaseProblems(snap *api.Snapshot, _ time.Time) []api.Problem {
 	return database.Read(snap, nil).Problems()
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/database"
 )
 
 // warnImageVolumes warns about the volumes that the images of a goal's new tasks declare. The leader cannot
@@ -38,16 +39,25 @@ func imageVolumeWarnings(list []api.TaskEntry, version api.Index) (warnings []st
 		if next.SpecVersion != version || next.Status.State != api.TaskRunning {
 			continue
 		}
-		var had []string
+		var had, hadData []string
 		if before := predecessor(list, next); before != nil {
 			had = imageVolumes(before, next)
+			hadData = slices.DeleteFunc(slices.Clone(had), before.Status.Files.Empty.Has)
 		}
 		has := imageVolumes(next, next)
-		for _, target := range lists.Without(had, has) {
+		for _, target := range lists.Without(hadData, has) {
 			warnings = append(warnings, fmt.Sprintf("service %[1]s has started without its data in %[2]s: the new image has no volume there. "+
 				"The data is still on its node, and `orch service rollback %[1]s` returns to it", next.ServiceName, target))
 		}
+		if misplaced := database.MisplacedIn(next); misplaced != nil {
+			problem := misplaced.Problem(next.ServiceName)
+			warnings = append(warnings, fmt.Sprintf("service %s: %s. To mend that, %s", problem.Name, problem.Why, problem.Do))
+			continue
+		}
 		for _, target := range lists.Without(has, had) {
+			if _, isServer := database.Find(&next.Spec); isServer && next.Status.Files.Empty.Has(target) {
+				continue // a ready server has made its files. Another program may only begin to write later
+			}
 			warnings = append(warnings, fmt.Sprintf("service %s: its image keeps %s in an anonymous volume, which is removed after the service, and does not move with it. "+
 				"For data that you need, mount a named volume at exactly this path", next.ServiceName, target))
 		}

@@ -169,7 +169,7 @@ func (w *MirrorWatch) obstacle(cmd *cobra.Command, primaries mirrorCopies) (stri
 	if slices.ContainsFunc(nodes.Nodes, func(n api.NodeEntry) bool { return n.Hostname == second && n.Availability != api.AvailabilityActive }) {
 		return fmt.Sprintf("the second copy of the mirror %s is on %s, which takes no tasks. To go on, run `orch node activate %[2]s`", name, second), nil
 	}
-	return fmt.Sprintf("the mirror %s stays, because its tasks need a plain volume there, or suit no other node. "+
+	return fmt.Sprintf("the mirror %s stays, because its tasks need a plain volume or the files of a database there, or suit no other node. "+
 		"`orch node drain --move-volumes %s` takes plain volumes along", name, primaries[0].Node), nil
 }
 

@@ -23,7 +23,7 @@ type serviceDetails struct {
 	Before   *api.ServiceSpec   `json:"before,omitempty"`
 }
 
-var serviceRecords = api.RecordKind[serviceDetails]{Name: "docker-service"}
+var serviceRecords = api.RecordKind[serviceDetails]{Name: api.DockerServiceKind}
 
 // serviceState is a service as Docker's clients know it. Its specs have the names of networks.
 type serviceState struct {

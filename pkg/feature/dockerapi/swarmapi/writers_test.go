@@ -11,6 +11,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/feature/volumes"
 )
@@ -73,4 +74,24 @@ func TestDatabaseOnAShare(t *testing.T) {
 	expect(t, "singleton with other labels", s.web().Spec.Task.Singleton, true)
 	s.send(api.DockerChange{}, nil, func(spec *swarm.ServiceSpec) { spec.Labels = map[string]string{api.SingletonLabel: api.SingletonNever} })
 	expect(t, "singleton against the label", s.web().Spec.Task.Singleton, false)
+}
+
+// As in Swarm, a database in a node's path may start on any node. That ends when orch replaces its tasks.
+func TestDatabaseInAPathHasNoHome(t *testing.T) {
+	s := newServices(t)
+	s.put(api.Change{Node: &api.Node{ID: "n2", Hostname: "two", Role: api.RoleWorker, Info: api.NodeInfo{}.WithFeatures()}})
+	expect(t, "refusal", s.create(`{'Name': 'web', 'TaskTemplate': {'ContainerSpec': {'Image': 'mysql', 'Mounts': [{'Type': 'bind', 'Source': '/srv/db',
+		'Target': '/var/lib/mysql'}]}}}`), "")
+	hasHome := func() bool {
+		task := &api.Task{ID: "t", ServiceID: s.web().ID, Slot: 1, NodeID: "n2", Spec: s.web().Spec.Task, Status: api.TaskStatus{State: api.TaskRunning}}
+		snap := s.Snapshot().With([]api.Change{{Task: task}})
+		return database.HomeOf(snap.With(database.PlanHomes(snap)), s.web(), 1) != nil
+	}
+	expect(t, "a home after its creation", hasHome(), false)
+	s.send(api.DockerChange{}, nil, func(spec *swarm.ServiceSpec) { spec.TaskTemplate.ForceUpdate++ })
+	expect(t, "a home after an update", hasHome(), false)
+	byOrch := *s.web()
+	byOrch.Spec.Task.Image = "mysql:9"
+	s.put(api.Change{Service: &byOrch})
+	expect(t, "a home after orch's update", hasHome(), true)
 }

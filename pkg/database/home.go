@@ -1,0 +1,148 @@
+package database
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+// Only a named volume keeps a task on its node. A database whose files are in a node's path, or in an anonymous
+// volume beside its named one, would start on other data elsewhere. So the leader records the node on which such a
+// database was last ready, and the next task waits for that node. The user ends the wait by choosing another node.
+
+// Home is the node with the files of a database that no named volume has.
+type Home struct {
+	Node     api.NodeID `json:"node"`
+	Hostname string     `json:"hostname"`
+	// Path is the node's path, or the mount point of the anonymous volume.
+	Path string `json:"path"`
+	// Owner and Slot are set for an anonymous volume, which belongs to them. A path outlives its service.
+	Owner api.ServiceID `json:"owner,omitempty"`
+	Slot  int           `json:"slot,omitempty"`
+	// Abandoned is set once the user has given the files up with their node.
+	Abandoned bool `json:"abandoned,omitempty"`
+
+	service *api.Service // set by HomeOf
+}
+
+// homeRecords has the homes by the names of their services.
+var homeRecords = api.RecordKind[[]Home]{Name: "database home"}
+
+func storedHomes(snap *api.Snapshot, service string) []Home {
+	homes, _ := homeRecords.Get(snap, service) // the next ready task replaces an unreadable record
+	if homes == nil {
+		return nil
+	}
+	return *homes
+}
+
+// HomeOf returns the home that a slot's next task waits for, or nil.
+func HomeOf(snap *api.Snapshot, svc *api.Service, slot int) *Home {
+	for _, h := range storedHomes(snap, svc.Spec.Name) {
+		h.service = svc
+		if (h.Slot == 0 || h.Slot == slot) && h.binds(snap) {
+			return &h
+		}
+	}
+	return nil
+}
+
+// HomesOn returns the homes on the selected nodes for which tasks wait, by the names of their services.
+func HomesOn(snap *api.Snapshot, selected func(api.NodeID) bool) (homes []Home) {
+	for _, name := range api.SortedKeys(homeRecords.Encoded(snap)) {
+		svc := snap.ServiceByName(name)
+		for _, h := range storedHomes(snap, name) {
+			h.service = svc
+			if svc != nil && selected(h.Node) && h.binds(snap) {
+				homes = append(homes, h)
+			}
+		}
+	}
+	return homes
+}
+
+// binds reports whether the service, as it is now, needs the files.
+func (h *Home) binds(snap *api.Snapshot) bool {
+	svc := h.service
+	if h.Abandoned || h.isLeft(snap) {
+		return false
+	}
+	if h.Owner == "" {
+		return ownPath(snap, svc) != ""
+	}
+	return h.Owner == svc.ID && !mountsOver(&svc.Spec.Task, h.Path)
+}
+
+// isLeft reports whether the user has chosen another node: the constraints name it, or their label has moved to it.
+// It is no choice if a node only remains, as after the removal or the demotion of the home.
+func (h *Home) isLeft(snap *api.Snapshot) bool {
+	placement := h.service.Spec.Placement
+	suitable := (&State{snap: snap}).suitable(&h.service.Spec)
+	if len(suitable) != 1 || suitable[0] == h.Node {
+		return false
+	}
+	if slices.ContainsFunc(placement.Constraints, namesNode) {
+		return true
+	}
+	home := snap.Nodes[h.Node]
+	if home == nil {
+		return false
+	}
+	unmet, _ := placement.Unmet(home)
+	return strings.HasPrefix(unmet.Key, "node.labels.")
+}
+
+func namesNode(c api.Constraint) bool {
+	return c.Op == api.OpEqual && (c.Key == "node.hostname" || c.Key == "node.id")
+}
+
+// ownPath returns the path of a service's only server, if nothing says that other nodes have the same files there.
+// Services of Docker's API have none: Swarm moves them.
+func ownPath(snap *api.Snapshot, svc *api.Service) string {
+	spec := &svc.Spec
+	isBind := func(m api.Mount) bool { return m.Type == api.MountBind }
+	hasOneTask := spec.Mode == api.ModeReplicated && spec.Replicas <= 1
+	if !hasOneTask || !slices.ContainsFunc(spec.Task.Mounts, isBind) {
+		return ""
+	}
+	data, isServer := Serves(spec)
+	if !isServer || !isBind(*data.Mount) || snap.FollowsSwarm(svc) {
+		return ""
+	}
+	userCallsItShared := spec.Task.Singleton || AllowsMany(spec, data.Mount)
+	if userCallsItShared || slices.Contains(svc.SharedPaths, data.Mount.Source) {
+		return ""
+	}
+	return data.Mount.Source
+}
+
+// String names the files in messages.
+func (h *Home) String() string {
+	if h.Owner == "" {
+		return "the database in " + h.Path
+	}
+	return "the database in the anonymous volume at " + h.Path
+}
+
+// WayOut says how the service goes on without its home.
+func (h *Home) WayOut() string {
+	spec := &h.service.Spec
+	if h.Owner != "" {
+		return "a named volume at " + h.Path + " frees it from that node. It then has an empty database, unless you copy the files as `orch doctor` says"
+	}
+	command := []string{"orch service update"}
+	for _, c := range spec.Placement.Constraints {
+		command = append(command, "--constraint-rm "+c.String())
+	}
+	command = append(command, "--constraint-add node.hostname==NODE", spec.Name)
+	advice := fmt.Sprintf("`%s` starts it on whatever NODE has in that path, so copy the files there first", strings.Join(command, " "))
+	if h.service.Stack != "" {
+		advice += ". Put that constraint into the compose file too"
+	}
+	if slices.ContainsFunc(spec.Task.Mounts, func(m api.Mount) bool { return m.NamedVolume() && !m.Shared }) {
+		advice += ". `orch why` then says how its named volumes get there"
+	}
+	return advice
+}

@@ -1,0 +1,253 @@
+package database
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"path"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+var (
+	// otherPurpose matches the mount points of sockets, settings and scripts.
+	otherPurpose = regexp.MustCompile(`^/(run|var/run|var/log|tmp|etc|dev|docker-entrypoint[^/]*)(/|$)`)
+	// nearData matches the mount points at which users expect a database.
+	nearData = regexp.MustCompile(`^/(var/lib|data|bitnami)(/|$)`)
+	// readsPGData matches the images of PostgreSQL and of its extensions.
+	readsPGData = regexp.MustCompile(`postg|pgvector|timescale`)
+)
+
+// Misplaced is a database whose files are outside the volume or the path that its user has given it.
+type Misplaced struct {
+	// Mount is the task's mount that seems to be meant for the files.
+	Mount *api.Mount
+	// IsMountEmpty is set if that mount is known to have no files.
+	IsMountEmpty bool
+	Node         api.NodeID
+	// Path is where that mount belongs. It is empty if orch cannot see where the server writes.
+	Path string
+	// InVolume is set if an anonymous volume at Path has the files. Otherwise they end with the container.
+	InVolume bool
+}
+
+// MisplacedIn judges a task by what its node has reported. It returns nil if the task is no database, if its files
+// are in the right place, or if it has no mount for them: such a database is not meant to last.
+func MisplacedIn(t *api.Task) *Misplaced {
+	if len(t.Spec.Mounts) == 0 || t.Spec.Attended != nil || !mayBeMisplaced(t) {
+		return nil
+	}
+	l := layoutOf(t)
+	meant := l.meantMount()
+	if meant == nil {
+		return nil
+	}
+	m := &Misplaced{Mount: meant, IsMountEmpty: l.files.Empty.Has(meant.Target), Node: t.NodeID}
+	switch target := l.strayVolume(); {
+	case target != "":
+		m.Path, m.InVolume = target, true
+	case l.writesToContainer(meant):
+		m.Path = l.strayDir()
+	default:
+		return nil
+	}
+	return m
+}
+
+// mayBeMisplaced is a quick test that most tasks fail.
+func mayBeMisplaced(t *api.Task) bool {
+	files := t.Status.Files
+	return t.Status.AnonymousVolumes != "" || files.Empty != "" || files.PGData != ""
+}
+
+// layout is what a task's spec and its node say about the place of a server's files.
+type layout struct {
+	spec      *api.TaskSpec
+	files     api.VolumeFiles
+	anonymous []string   // the mount points of the anonymous volumes that may have files, innermost first
+	declared  *api.Mount // has the files according to the spec; nil if no mount does
+	dir       string     // where the server is told to write; "" if that is unknown
+}
+
+func layoutOf(t *api.Task) layout {
+	l := layout{spec: &t.Spec, files: t.Status.Files, anonymous: t.Status.AnonymousData().All()}
+	l.anonymous = slices.DeleteFunc(l.anonymous, func(target string) bool { return mountsOver(&t.Spec, target) })
+	slices.Reverse(l.anonymous)
+	if data, isServer := Find(&t.Spec); isServer {
+		l.declared = data.Mount
+	}
+	if !runsServer(&t.Spec) {
+		return l
+	}
+	inPostgresHome := func(target string) bool { return isWithin(target, "/var/lib/postgresql") }
+	isPostgres := readsPGData.MatchString(repository(t.Spec.Image)) || slices.ContainsFunc(l.anonymous, inPostgresHome)
+	switch {
+	case isPostgres:
+		l.dir = cmp.Or(flaggedDir(&t.Spec), l.files.PGData, chosenDir(&t.Spec))
+	case serverImage.MatchString(t.Spec.Image):
+		l.dir = flaggedDir(&t.Spec)
+	}
+	l.dir = t.Fill(l.dir, nil)
+	return l
+}
+
+// mountsOver reports whether a spec has a named volume or a path where an earlier task had an anonymous volume.
+func mountsOver(spec *api.TaskSpec, target string) bool {
+	return slices.ContainsFunc(spec.Mounts, func(m api.Mount) bool { return m.Source != "" && path.Clean(m.Target) == target })
+}
+
+// isWithin reports whether a path is dir, or is below it.
+func isWithin(name, dir string) bool {
+	return strings.HasPrefix(path.Clean(name)+"/", strings.TrimSuffix(path.Clean(dir), "/")+"/")
+}
+
+// meantMount returns the mount that the user seems to have made for the database, or nil. It prefers an empty volume.
+func (l layout) meantMount() (meant *api.Mount) {
+	if l.declared != nil {
+		return l.declared
+	}
+	for i := range l.spec.Mounts {
+		m := &l.spec.Mounts[i]
+		isVolume := m.NamedVolume() && !m.IsCache() && !otherPurpose.MatchString(m.Target)
+		isDirectory := m.Type == api.MountBind && nearData.MatchString(m.Target) && path.Ext(m.Target) == ""
+		switch {
+		case m.ReadOnly, !isVolume && !isDirectory:
+		case meant == nil, l.files.Empty.Has(m.Target):
+			meant = m
+		}
+	}
+	return meant
+}
+
+// holder returns the innermost mount point that has the server's directory; "" if there is none.
+func (l layout) holder() (target string) {
+	if l.dir == "" {
+		return ""
+	}
+	targets := slices.Concat(l.anonymous, l.files.Empty.All())
+	for _, m := range l.spec.Mounts {
+		targets = append(targets, path.Clean(m.Target))
+	}
+	for _, other := range targets {
+		if isWithin(l.dir, other) && len(other) > len(target) {
+			target = other
+		}
+	}
+	return target
+}
+
+// strayVolume returns the mount point of the anonymous volume with the database; "" if there is none.
+func (l layout) strayVolume() string {
+	holder := l.holder()
+	if slices.Contains(l.anonymous, holder) {
+		return holder
+	}
+	if holder != "" && !l.files.Empty.Has(holder) {
+		return ""
+	}
+	declaredIsUsed := l.declared != nil && l.files.Filled.Has(l.declared.Target)
+	for _, target := range l.anonymous {
+		hidesDeclared := l.declared != nil && isWithin(target, l.declared.Target) // an older node tells no more
+		isUsedInstead := l.files.Filled.Has(target) && !declaredIsUsed
+		if dataDir.MatchString(target) && (hidesDeclared || isUsedInstead) {
+			return target
+		}
+	}
+	return ""
+}
+
+// writesToContainer reports whether a ready server has its files in no mount at all.
+func (l layout) writesToContainer(meant *api.Mount) bool {
+	if !serverImage.MatchString(l.spec.Image) || !runsServer(l.spec) || hasOwnProgram(l.spec) {
+		return false
+	}
+	mayHaveFiles := func(m api.Mount) bool {
+		hasSettings := m.ReadOnly || otherPurpose.MatchString(m.Target)
+		return !hasSettings && !l.files.Empty.Has(m.Target)
+	}
+	if !slices.ContainsFunc(l.spec.Mounts, mayHaveFiles) {
+		return true
+	}
+	// Another mount may have the files, unless the image is known to follow its PGDATA.
+	followsPGData := postgresImage.MatchString(repository(l.spec.Image))
+	return followsPGData && l.strayDir() != "" && !l.files.Filled.Has(meant.Target)
+}
+
+// strayDir returns the server's directory if no mount has it; otherwise "".
+func (l layout) strayDir() string {
+	if l.holder() != "" {
+		return ""
+	}
+	return l.dir
+}
+
+// Where says where the files are. It follows "its database is".
+func (m *Misplaced) Where() string {
+	where := "in its container"
+	switch {
+	case m.InVolume:
+		where = "in an anonymous volume at " + m.Path
+	case m.Path != "":
+		where += " at " + m.Path
+	}
+	return fmt.Sprintf("%s, and not in %s, which is mounted at %s", where, m.Mount.Source, m.Mount.Target)
+}
+
+// Fix says which mount is right.
+func (m *Misplaced) Fix() string {
+	return fmt.Sprintf("mount %s at %s", m.Mount.Source, cmp.Or(m.Path, "the data directory that the image's manual names"))
+}
+
+// HowToKeep says how the files get into the right mount.
+func (m *Misplaced) HowToKeep() string {
+	if m.InVolume {
+		return "stop the service and copy the files"
+	}
+	return "dump the database, to load it afterwards"
+}
+
+// MisplacedOf returns the misplaced databases of a service's slots. It judges each slot by its last task that was ready,
+// unless the service has got other mounts since.
+func (s *State) MisplacedOf(svc *api.Service) (all []*Misplaced) {
+	if len(svc.Spec.Task.Mounts) == 0 || !lasts(svc) {
+		return nil
+	}
+	for _, t := range s.lastReady(svc) {
+		isCurrent := !t.Status.State.Terminal() || reflect.DeepEqual(t.Spec.Mounts, svc.Spec.Task.Mounts)
+		if m := MisplacedIn(t); m != nil && isCurrent {
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+// lastReady returns the newest task that has been ready of each slot that a service has, oldest first.
+func (s *State) lastReady(svc *api.Service) []*api.Task {
+	if s.ready == nil {
+		s.ready = map[api.ServiceID]map[api.SlotKey]*api.Task{}
+		for _, t := range s.snap.Tasks {
+			if len(t.Spec.Mounts) == 0 || !hasBeenReady(t) {
+				continue
+			}
+			if s.ready[t.ServiceID] == nil {
+				s.ready[t.ServiceID] = map[api.SlotKey]*api.Task{}
+			}
+			if other := s.ready[t.ServiceID][t.SlotKey()]; other == nil || t.CompareAge(other) > 0 {
+				s.ready[t.ServiceID][t.SlotKey()] = t
+			}
+		}
+	}
+	tasks := slices.SortedFunc(maps.Values(s.ready[svc.ID]), (*api.Task).CompareAge)
+	return slices.DeleteFunc(tasks, func(t *api.Task) bool {
+		return t.Status.State.Terminal() && (t.Slot == 0 || t.Slot > svc.Spec.Replicas)
+	})
+}
+
+// lasts reports whether a service is neither a job nor the temporary server of a restore.
+func lasts(svc *api.Service) bool {
+	return !svc.Spec.Mode.Job() && !strings.HasPrefix(svc.Spec.Name, api.ScratchPrefix)
+}

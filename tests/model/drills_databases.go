@@ -1,0 +1,79 @@
+package model
+
+import (
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
+)
+
+// misplacedFile has a database in an anonymous volume below its named one, as PostgreSQL 17 has with that mount.
+func misplacedFile(volume string) string {
+	return "services: {db: {image: 'db:1', volumes: ['data:/var/lib/postgresql', '" + databaseDir + "']}}\nvolumes: {data: " + volume + "}"
+}
+
+func rightlyPlacedFile(volume string) string {
+	return "services: {db: {image: 'db:1', volumes: ['data:" + databaseDir + "']}}\nvolumes: {data: " + volume + "}"
+}
+
+// reportDatabaseFiles adds what a node finds if a server has an anonymous volume at its directory.
+func (c *container) reportDatabaseFiles() {
+	if m := dataMountOf(c); m == nil || m.Source != "" {
+		return
+	}
+	var others []string
+	for _, m := range c.task.Spec.Mounts {
+		if m.NamedVolume() {
+			others = append(others, m.Target)
+		}
+	}
+	c.state.AnonymousVolumes = databaseDir
+	c.state.Files = api.VolumeFiles{Filled: databaseDir, Empty: api.JoinMountPoints(others)}
+}
+
+var databaseDrills = []drill{
+	{code: api.ProblemDatabaseMisplaced, name: "correct the mount", run: func(d drilling) {
+		deploy := d.deployText(misplacedFile("{}"))
+		d.mustSay(deploy, "done, but see the warnings")
+		d.warning(deploy, "mount shop_data at "+databaseDir)
+		d.follow("mount shop_data at "+databaseDir, func(overview.Problem) { d.mustSucceed(d.deployText(rightlyPlacedFile("{}"))) })
+	}},
+	{name: "a misplaced database does not move with its volume", run: func(d drilling) {
+		d.onlyOn(d.node(2), func() { d.mustSucceed(d.deployText(misplacedFile("{}"))) })
+		d.mustFail("without the database in the anonymous volume", "volume move shop_data --node n3 --yes")
+		d.mustFail("without the database in the anonymous volume", "node drain n2 --move-volumes --yes")
+		d.check("the database is on n2", d.serversMachine() == d.node(2))
+		d.mustSucceed(d.deployText(rightlyPlacedFile("{}")))
+		d.must("volume move shop_data --node n3 --yes")
+	}},
+	{name: "a misplaced database does not fail over", mirrors: true, managers: 3, run: func(d drilling) {
+		const mirrored = "{x-orch: {copies: 2, size: 400m}}"
+		d.mustSucceed(d.deployText(misplacedFile(mirrored)))
+		d.sleep(d.ctx, 20*time.Second)
+		home := d.serversMachine()
+		d.door = new(on(d.machineOf(d.anyMirror().Second.Node)))
+		home.powerOff()
+		d.sleep(d.ctx, time.Minute)
+		d.check("no server runs", !d.anyServerRuns())
+		home.powerOn()
+		d.expectRunning("shop_db", "db:1")
+		d.check("the database is with its files", d.serversMachine() == home)
+
+		d.sleep(d.ctx, time.Minute)
+		home.powerOff()
+		d.sleep(d.ctx, time.Minute)
+		d.mustSay(d.must("why shop_db.1"), "a named volume at "+databaseDir+" frees it")
+		d.mustSucceed(d.deployText(rightlyPlacedFile(mirrored)))
+		d.check("it runs on another node", d.anyServerRuns())
+		home.powerOn()
+	}},
+}
+
+func (d drilling) anyServerRuns() bool {
+	for _, c := range d.allContainers() {
+		if c.isRunning() && dataMountOf(c) != nil {
+			return true
+		}
+	}
+	return false
+}
