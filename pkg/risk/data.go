@@ -140,7 +140,8 @@ func (d lostData) lostCopy(svc *api.Service, c *volume.Copy, staysDown bool) *ap
 		gone, restored = "is down, and its data is gone", "is down until a restore"
 	}
 	var then string
-	switch at, store := lastBackup(d.Snapshot, d.records, c); {
+	at, store := lastBackup(d.Snapshot, d.records, c)
+	switch {
 	case store == "":
 		then = fmt.Sprintf("%s: no backup of %s", gone, c.Volume)
 	case slices.ContainsFunc(d.Stores, func(s Store) bool { return s.Name == store && s.Node == d.node.ID }):
@@ -148,7 +149,7 @@ func (d lostData) lostCopy(svc *api.Service, c *volume.Copy, staysDown bool) *ap
 	default:
 		then = fmt.Sprintf("%s, which loses the last %s of %s", restored, overview.Duration(d.Now.Sub(at)), c.Volume)
 	}
-	r := riskOf(svc, api.RiskDataLoss, then, overrideFix(svc))
+	r := riskOf(svc, api.RiskDataLoss, then, d.plainVolumeFix(svc, store != ""))
 	r.StaysDown = staysDown
 	if m := d.records.Mirror(c.Volume); m != nil {
 		r.Fix, r.Passing = d.mirrorFix(m)

@@ -108,7 +108,7 @@ func (l *loss) volumeObstacle(svc *api.Service, name string) (why, fix string) {
 		if accepts(svc, api.RiskKey{Kind: api.RiskDataLoss, Volume: name}) {
 			return why, "x-orch.cache, to start with an empty volume"
 		}
-		return why, overrideFix(svc)
+		return why, l.newMirrorFix(svc)
 	}
 	if second := l.Snapshot.Nodes[m.Second.Node]; second != nil && second.Availability != api.AvailabilityActive {
 		return "the second copy of " + name + " is on " + second.Hostname + ", which takes no tasks", "`orch node activate " + second.Hostname + "`"

@@ -88,3 +88,20 @@ func TestOverrideExplainsWhatItLeaves(t *testing.T) {
 	}
 	compare(t, nil, protection(c.deploy(plainDB, web, text)))
 }
+
+// A user who takes the advice beside flush: always keeps that choice in the next file.
+func TestOverrideOffersTheFasterFlush(t *testing.T) {
+	const wordPress = "services: {web: {image: 'wordpress:7', volumes: ['files:/var/www/html']}}\nvolumes: {files: {}}"
+	c := newCluster(t, 3, 0)
+	c.deploy(wordPress)
+	text := c.override(risk.MirrorOffer{Size: 2 << 30})
+	prose := strings.Join(strings.Fields(strings.ReplaceAll(text, "#", "")), " ")
+	for _, want := range []string{"unpacking WordPress takes about 40 s", "With flush: self it takes about 1 s, but a failover loses"} {
+		if !strings.Contains(prose, want) {
+			t.Errorf("the file lacks %q:\n%s", want, text)
+		}
+	}
+	c.deploy(wordPress, strings.Replace(text, "flush: always", "flush: self", 1))
+	again := c.deploy(wordPress, c.override(risk.MirrorOffer{}))
+	compare(t, "blog_files: 2.0 GiB, self: true", protection(again)[0])
+}

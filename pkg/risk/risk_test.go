@@ -36,6 +36,14 @@ func TestForecast(t *testing.T) {
 		"the age of a backup": {file: plainDB, then: func(c *cluster) { c.backUp(5 * time.Hour) }, want: []string{
 			"n1 | data-loss | blog_db is down until a restore, which loses the last 5h of blog_db | `orch risks blog --compose`",
 		}},
+		"one manager and no backup": {workers: 2, file: plainDB, want: []string{
+			"n1 | data-loss | blog_db is down, and its data is gone: no backup of blog_db | `orch risks blog --compose`, for backups",
+			"n1 | no-leader | the cluster has no leader, and replaces no task | `orch node promote n2 n3`",
+		}},
+		"one manager and a backup": {workers: 2, file: plainDB, then: func(c *cluster) { c.backUp(time.Hour) }, want: []string{
+			"n1 | data-loss | blog_db is down until a restore, which loses the last 1h of blog_db | `orch node promote n2 n3`, then `orch risks blog --compose`",
+			"n1 | no-leader | the cluster has no leader, and replaces no task | `orch node promote n2 n3`",
+		}},
 		"a store beside the data": {file: plainDB, then: func(c *cluster) { c.backUp(time.Hour); c.Stores[0].Node = "n1" }, want: []string{
 			"n1 | data-loss | blog_db is down, and its data is gone: the backups of blog_db are on the same machine | `orch risks blog --compose`",
 			"n1 | store-loss | the backups in the store offsite are gone | a store outside the cluster",

@@ -51,6 +51,23 @@ var rebootDrills = []drill{
 		})
 		d.loseEachAsForetold()
 	}},
+	{name: "mend the risks with one manager", mirrors: true, run: func(d drilling) {
+		deploySafely := func() *command {
+			printed := d.must("risks shop --compose")
+			must(os.WriteFile("safe.yaml", []byte(printed.stdout), 0o600))
+			d.mustSucceed(d.deployText(plainShop, "-c", "safe.yaml"))
+			return printed
+		}
+		d.mustSucceed(d.deployText(plainShop))
+		d.createStore("offsite")
+		first := deploySafely()
+		d.check("the file has backups, and no mirror", strings.Contains(first.stdout, "backup:") && !strings.Contains(first.stdout, "copies:"))
+		d.mustSay(first, "gets no mirror: a failover needs three managers")
+		d.expect("the risks ask for managers first", func() bool { return strings.Contains(d.orch("risks").stdout, ", then orch risks shop --compose") })
+		d.typeAdvised(d.must("risks --format json").stdout, "orch node promote")
+		d.mustSay(deploySafely(), "copies: 2")
+		d.expect("any machine may go", func() bool { return d.orch("risks --exit-code").succeeded() })
+	}},
 	{name: "promote as the risks advise", run: func(d drilling) {
 		d.must("service create --name web --replicas 2 app:1")
 		d.typeAdvised(d.must("risks --format json").stdout, "orch node promote")

@@ -8,6 +8,7 @@ import (
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/risk"
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
@@ -183,8 +184,9 @@ func (g *group) check(p *change.Plan, m *api.Mirror, asked bool) error {
 	if plain, _ := g.plainVolume(); plain != "" {
 		p.Warn("volume %s cannot fail over, because its tasks also need the plain volume %s: give that one copies: 2 too", m.Volume, plain)
 	}
-	if managers := len(g.snap.Managers()); managers < 3 && asked {
-		p.Warn("mirrored volumes need a leader to survive a lost node, and that takes three managers: the cluster has %d (see `orch node promote`)", managers)
+	if managers := len(g.snap.Managers()); managers < risk.MirrorManagers && asked {
+		p.Warn("mirrored volumes need a leader to survive a lost node, and that takes three managers: the cluster has %d (see `orch node promote`). "+
+			"Until then, writes hang if a manager with the second copy is lost", managers)
 	}
 	isNew := asked && !m.Made
 	if home, has := g.dataHome(m.Volume); isNew && has && !g.canKeepCopies(home.Node) {

@@ -59,10 +59,15 @@ func offer(in change.Input, stack string, names []string, answers []api.Answer[r
 	return offers
 }
 
-// tryMirror returns the error of a deploy that only adds a mirror, apart from a lack of room.
+// tryMirror returns the error of a deploy that only adds a mirror, apart from a lack of room. Too few managers are an
+// error here, although a deploy only warns about them.
 func tryMirror(in change.Input, stack, name string) error {
 	if strings.Contains(name, "{{") {
 		return errors.New("its name has a placeholder")
+	}
+	if managers := len(in.Snapshot.Managers()); managers < risk.MirrorManagers {
+		return fmt.Errorf("a failover needs three managers, and the cluster has %d. With fewer, the loss of a manager can also hang the writes on another machine. "+
+			"Add managers, and print this file again", managers)
 	}
 	if err := api.NeedUpgrade(find.Nodes(in.Snapshot), api.FeatureMirrors); err != nil {
 		return err
