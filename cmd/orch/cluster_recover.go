@@ -25,7 +25,8 @@ traffic on this node and on workers are not interrupted. Tasks of lost machines 
 
 The command is refused if there is a quorum, or if a reachable manager has newer data. It is also
 refused if volumes of services exist only on the lost machines: --abandon-volumes or --await-volumes
-says what happens to their tasks.`,
+says what happens to their tasks. The tasks of a mirrored volume wait with either flag. The command
+names the copy that is left, and the commands that go on with it.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			survey, err := cli.Call(cmd, c, api.CallSurvey, &api.Empty{})
@@ -38,7 +39,10 @@ says what happens to their tasks.`,
 			out := cmd.OutOrStdout()
 			printSurvey(out, survey)
 			if len(survey.Volumes) > 0 && req.Volumes == api.VolumesKept {
-				return api.VolumesLost(survey.Volumes)
+				return api.RefuseLoss(survey.Volumes, survey.Mirrors)
+			}
+			for _, advice := range survey.Mirrors {
+				fmt.Fprintf(out, "Afterwards: %s.\n\n", advice.Text)
 			}
 			if err := cli.Confirm(cmd, out, "Continue with this manager alone?"); err != nil {
 				return err

@@ -83,6 +83,7 @@ type Survey struct {
 	Managers  []SurveyedManager `json:"managers"`            // the others of the group
 	Objection string            `json:"objection,omitempty"` // why not to recover; empty: no objection
 	Volumes   []VolumeCopy      `json:"volumes,omitempty"`   // whose current copy is on another manager
+	Mirrors   []MirrorAdvice    `json:"mirrors,omitempty"`   // for those with a copy on another manager
 }
 
 // Gone reports whether the recovery would remove the node: it is one of the other managers.

@@ -51,6 +51,31 @@ func VolumesLost(only []VolumeCopy) error {
 		what, strings.Join(nodes, ", "), them)
 }
 
+// MirrorAdvice says what is left of a mirror that loses a node, and which commands go on with that.
+type MirrorAdvice struct {
+	Volume string `json:"volume"`
+	Text   string `json:"text"` // sentences that name the volume, without the last full stop
+}
+
+// RefuseLoss is VolumesLost, but the mirrors among the volumes come first, each with its advice.
+func RefuseLoss(only []VolumeCopy, mirrors []MirrorAdvice) error {
+	var parts []string
+	others := slices.Clone(only)
+	for _, advice := range mirrors {
+		isOfMirror := func(c VolumeCopy) bool { return c.Volume == advice.Volume }
+		if slices.ContainsFunc(others, isOfMirror) {
+			parts = append(parts, advice.Text)
+			others = slices.DeleteFunc(others, isOfMirror)
+		}
+	}
+	if len(others) > 0 {
+		parts = append(parts, VolumesLost(others).Error())
+	} else {
+		parts = append(parts, "To begin, repeat this command with --await-volumes")
+	}
+	return Errorf(CodeDataLoss, "%s", strings.Join(parts, ".\n"))
+}
+
 // ForgetVolumeRequest stops tasks from waiting for a volume's data.
 type ForgetVolumeRequest struct {
 	Volume string `json:"volume"`

@@ -73,7 +73,7 @@ func PlanDeparture(snap *api.Snapshot, node *api.Node, fate api.VolumeFate) ([]a
 	r, leaves := Read(snap), func(id api.NodeID) bool { return id == node.ID }
 	only := r.LostWith(node)
 	if len(only) > 0 && fate == api.VolumesKept {
-		return nil, api.VolumesLost(only)
+		return nil, api.RefuseLoss(only, r.adviseDeparture(leaves))
 	}
 	if fate == api.VolumesAbandoned {
 		return PlanAbandon(snap, leaves), nil

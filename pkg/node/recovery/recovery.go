@@ -53,7 +53,9 @@ func (s Survivor) Survey(ctx context.Context, kept consensus.Survived, own api.G
 		survey.Objection = objection(snap, own, survey.Managers)
 	}
 	if snap.Cluster != nil {
-		survey.Volumes = volume.Read(snap).OnlyOn(survey.Gone)
+		records := volume.Read(snap)
+		survey.Volumes = records.OnlyOn(survey.Gone)
+		survey.Mirrors = records.AdviseRecovery(survey.Gone)
 	}
 	return survey, nil
 }
@@ -64,7 +66,7 @@ func Check(survey *api.Survey, req *api.RecoverRequest) error {
 		return api.Errorf(api.CodeConflict, "%s (or give --force)", survey.Objection)
 	}
 	if len(survey.Volumes) > 0 && req.Volumes == api.VolumesKept {
-		return api.VolumesLost(survey.Volumes)
+		return api.RefuseLoss(survey.Volumes, survey.Mirrors)
 	}
 	return nil
 }
