@@ -93,6 +93,7 @@ markers:
 
 test-apps: go ## WordPress with MariaDB, PostgreSQL, etcd, nginx and RabbitMQ: deployed, updated under load, restarted, and a node lost (root)
 	packaging/deps.sh apps
+	ORCH_APPS=1 $(LONG_TEST) ./tests/images -count=1 -timeout 15m -v
 	ORCH_APPS=1 $(LONG_TEST) ./tests/e2e -run '^TestApp[A-Z]' -count=1 -timeout 40m -v
 	ORCH_APPS=1 $(LONG_TEST) ./pkg/feature/backups/work -run '^TestPresetMySQLFrom80To84$$' -count=1 -timeout 15m -v
 

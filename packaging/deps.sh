@@ -237,6 +237,12 @@ need_blog() {
 	need_root wordpress wordpress wordpress-theme-twentytwentythree apache2 libapache2-mod-php curl
 }
 
+# Debian has no MongoDB. Version 5 is the last one that conda-forge has with a shell.
+need_mongodb() {
+	! have micromamba || need_root mongodb
+	need_conda roots/mongodb/root/opt/mongodb 'mongodb<6'
+}
+
 # Installed on the machine, these would filter its own packets. The tests run them in namespaces.
 need_firewalls() { need_root firewalls ufw firewalld dbus ipset iptables nftables procps; }
 
@@ -387,6 +393,8 @@ main() {
 		need_root etcd etcd-server etcd-client
 		need_conda mysql-8.0 mysql-server=8.0 mysql-client=8.0
 		need_conda mysql-8.4 mysql-server=8.4 mysql-client=8.4
+		need_root redis redis-server redis-tools
+		need_mongodb
 		need_root nginx nginx-light
 		need_root node nodejs
 		need_root rabbitmq rabbitmq-server python3-pika findutils

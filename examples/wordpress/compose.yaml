@@ -18,6 +18,12 @@ services:
       WORDPRESS_DB_USER: wordpress
       WORDPRESS_DB_PASSWORD: ${DB_PASSWORD:-example}
     volumes: ["files:/var/www/html"]
+    # The first start unpacks WordPress into the volume, and only then does the server answer.
+    # The check needs no database, so a restart of db does not replace web.
+    healthcheck:
+      test: ["CMD", "curl", "-fsS", "-o", "/dev/null", "http://localhost/wp-includes/images/blank.gif"]
+      interval: 5s
+      start_period: 5m
     depends_on:
       db: {condition: service_healthy}
 

@@ -46,6 +46,7 @@ const blogScript = `set -e
 	cd $(mktemp -d)
 	docker cp $(docker create traefik/whoami:v1.10):/whoami healthcheck.sh
 	cp healthcheck.sh whoami
+	cp healthcheck.sh curl
 	for image in wordpress:7 mariadb:11; do
 		tar -c . | docker import -c 'ENTRYPOINT ["/whoami"]' -c 'EXPOSE 80' -c 'ENV PATH=/' - $image
 	done

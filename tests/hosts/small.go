@@ -20,6 +20,7 @@ const smallMemory = 1024
 const mirroredBlog = `services:
   web:
     environment: {RELEASE: "${RELEASE}"}
+    healthcheck: {interval: 15s, timeout: 1m, start_period: 15m} # the machines may be emulated
   db:
     environment: {RELEASE: "${RELEASE}"}
     healthcheck: {interval: 15s, timeout: 1m, start_period: 15m} # the machines may be emulated

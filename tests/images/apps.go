@@ -2,12 +2,14 @@ package images
 
 import (
 	"archive/tar"
+	"cmp"
 	"context"
 	"embed"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/moby/moby/client"
@@ -17,31 +19,37 @@ import (
 // like the program's usual image. It has no STOPSIGNAL, which Docker 20.10 cannot import: use stop_signal.
 type App string
 
-// The names are those of packaging/deps.sh.
+// The names are those of packaging/deps.sh, except for the apps in sharedPackages.
 const (
-	Etcd       App = "etcd"
-	MariaDB    App = "mariadb"
-	Nginx      App = "nginx"
-	Node       App = "node"
-	PostgreSQL App = "postgres"
-	RabbitMQ   App = "rabbitmq"
-	WordPress  App = "wordpress"
+	Etcd         App = "etcd"
+	MariaDB      App = "mariadb"
+	MongoDB      App = "mongodb"
+	MySQL        App = "mysql"
+	Nginx        App = "nginx"
+	Node         App = "node"
+	PostgreSQL   App = "postgres" // has the paths of the public images up to version 17
+	PostgreSQL18 App = "postgres18"
+	RabbitMQ     App = "rabbitmq"
+	Redis        App = "redis"
+	WordPress    App = "wordpress"
 )
 
+// sharedPackages has the apps that run the programs of another one. Debian has no MySQL, and only one PostgreSQL.
+var sharedPackages = map[App]App{MySQL: MariaDB, PostgreSQL18: PostgreSQL}
+
 var appSettings = map[App][]string{
-	Etcd:       {"EXPOSE 2379 2380", `CMD ["etcd"]`},
-	MariaDB:    {"EXPOSE 3306", "VOLUME /var/lib/mysql", `CMD ["start-mariadb"]`},
-	Nginx:      {"EXPOSE 80", `CMD ["start-nginx"]`},
-	Node:       {`CMD ["node"]`},
-	PostgreSQL: {"EXPOSE 5432", "ENV PGDATA=/var/lib/postgresql/data", `CMD ["start-postgres"]`},
-	RabbitMQ:   {"EXPOSE 4369 5671 5672 15691 15692 25672", "ENV HOME=/var/lib/rabbitmq", `CMD ["start-rabbitmq"]`},
-	WordPress:  {"EXPOSE 80", `CMD ["start-wordpress"]`},
+	Etcd:     {"EXPOSE 2379 2380", `CMD ["etcd"]`},
+	Nginx:    {"EXPOSE 80", `CMD ["start-nginx"]`},
+	Node:     {`CMD ["node"]`},
+	RabbitMQ: {"EXPOSE 4369 5671 5672 15691 15692 25672", "ENV HOME=/var/lib/rabbitmq", `CMD ["start-rabbitmq"]`},
 }
 
 //go:embed start
 var startScripts embed.FS
 
-func (a App) dir() string { return filepath.Join("/var/cache/orch-tests/roots", string(a)) }
+func (a App) dir() string {
+	return filepath.Join("/var/cache/orch-tests/roots", string(cmp.Or(sharedPackages[a], a)))
+}
 
 // Root returns the directory with the files of the program's packages.
 func (a App) Root() string { return filepath.Join(a.dir(), "root") }
@@ -52,7 +60,7 @@ func (a App) files() fs.FS { return os.DirFS(a.Root()) }
 // in an installation.
 func (a App) path() string {
 	postgres, _ := fs.Glob(a.files(), "usr/lib/postgresql/*/bin") // the pattern is valid
-	return "/" + strings.Join(append(postgres, "usr/lib/rabbitmq/bin", "usr/local/bin", "usr/sbin", "usr/bin"), ":/")
+	return "/" + strings.Join(append(postgres, "usr/lib/rabbitmq/bin", "usr/local/bin", "usr/sbin", "usr/bin", "opt/mongodb/bin"), ":/")
 }
 
 // Unpacked reports whether this machine has the program's packages.
@@ -66,7 +74,8 @@ func (a App) Import(ctx context.Context, engine *client.Client, name string) err
 	if !a.Unpacked() {
 		return fmt.Errorf("this machine has no packages in %s: run `packaging/deps.sh apps`", a.dir())
 	}
-	return importLayer(ctx, engine, name, append([]string{"ENV LANG=C.UTF-8 PATH=" + a.path()}, appSettings[a]...), func(w *tar.Writer) error {
+	settings := slices.Concat([]string{"ENV LANG=C.UTF-8 PATH=" + a.path()}, appSettings[a], a.standInSettings())
+	return importLayer(ctx, engine, name, settings, func(w *tar.Writer) error {
 		if err := w.AddFS(a.files()); err != nil {
 			return err
 		}

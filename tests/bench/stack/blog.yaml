@@ -13,5 +13,5 @@ services:
       db: {condition: service_healthy}
     environment: {WORDPRESS_DB_HOST: db, WORDPRESS_DB_NAME: wordpress, WORDPRESS_DB_USER: wordpress, WORDPRESS_DB_PASSWORD: only-for-tests}
     ports: ["80:80"]
-    volumes: ["uploads:/usr/share/wordpress/wp-content/uploads"]
+    volumes: ["uploads:/var/www/html"]
 volumes: {db: {}, uploads: {}}

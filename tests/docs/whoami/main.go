@@ -1,6 +1,6 @@
 // Command whoami stands in for the image traefik/whoami, which the docs deploy: it
-// answers with the first lines that the original answers with. With a URL, it prints what another
-// server answers. Under the name healthcheck.sh, it stands in for MariaDB's check.
+// answers with the first lines that the original answers with. With a URL as its last argument, it prints what
+// that server answers, like curl. Under the name healthcheck.sh, it stands in for MariaDB's check.
 package main
 
 import (
@@ -15,7 +15,7 @@ func main() {
 		return
 	}
 	if len(os.Args) > 1 {
-		if err := fetch(os.Args[1]); err != nil {
+		if err := fetch(os.Args[len(os.Args)-1]); err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			os.Exit(1)
 		}

@@ -1,9 +1,9 @@
-# Follows the README's example. Debian's WordPress keeps its uploads in another place than the usual image.
+# Follows the README's example.
 services:
   web:
     image: ${REGISTRY}/wordpress:7
     environment: {BLOG_VERSION: "${BLOG_VERSION:-1}"}
-    volumes: !override ["files:/usr/share/wordpress/wp-content/uploads"]
+    healthcheck: {interval: 30s, timeout: 1m, start_period: 15m} # the machines are emulated
   db:
     image: ${REGISTRY}/mariadb:11
     healthcheck: {interval: 30s, timeout: 1m, start_period: 15m} # the machines are emulated

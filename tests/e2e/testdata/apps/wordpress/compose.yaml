@@ -29,7 +29,7 @@ services:
       WORDPRESS_DB_PASSWORD_FILE: /run/secrets/db_password
       RELEASE: ${RELEASE}
     secrets: [db_password]
-    volumes: ["uploads:/usr/share/wordpress/wp-content/uploads"]
+    volumes: ["uploads:/var/www/html"]
     healthcheck:
       test: ["CMD", "curl", "-fsS", "-o", "/dev/null", "http://localhost/wp-login.php"]
       interval: 30s
