@@ -12,6 +12,7 @@ import (
 
 	"github.com/orch-dev/orch/consensus"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/leader"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/volume"
@@ -174,12 +175,14 @@ func (s Survivor) BecomeOnlyManager(ctx context.Context, epoch uint64) error {
 	return nil
 }
 
-// SettleVolumes abandons the volumes of the lost managers, if that is their fate.
+// SettleVolumes abandons the volumes and databases of the lost managers, if that is their fate.
 func (s Survivor) SettleVolumes(ctx context.Context, survey *api.Survey, fate api.VolumeFate) error {
 	if fate != api.VolumesAbandoned {
 		return nil
 	}
-	_, err := s.Replica.CommitPlan(ctx, func(snap *api.Snapshot) ([]api.Change, error) { return volume.PlanAbandon(snap, survey.Gone), nil })
+	_, err := s.Replica.CommitPlan(ctx, func(snap *api.Snapshot) ([]api.Change, error) {
+		return append(database.PlanAbandon(snap, survey.Gone), volume.PlanAbandon(snap, survey.Gone)...), nil
+	})
 	if err != nil {
 		return fmt.Errorf("this node is the only manager now, but tasks still wait for volumes of lost nodes (see `orch volume forget`): %w", err)
 	}

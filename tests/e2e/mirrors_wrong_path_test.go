@@ -1,0 +1,65 @@
+package e2e
+
+import (
+	"os/exec"
+	"slices"
+	"testing"
+
+	"github.com/moby/moby/client"
+
+	"github.com/orch-dev/orch/pkg/lab"
+	"github.com/orch-dev/orch/tests/images"
+	"github.com/orch-dev/orch/tests/need"
+)
+
+// TestMirrorWrongPath follows "Files in the wrong place" of docs/guides/databases.md. PostgreSQL 17 has a mirror at the
+// path that is right from version 18 on.
+func TestMirrorWrongPath(t *testing.T) {
+	const wrong, right = "/var/lib/postgresql", "/var/lib/postgresql/data"
+	d := &mirroredDatabase{mirrored: newMirrorCase(t, lab.Options{Nodes: 3})}
+	need.FromApt(t, "PostgreSQL", images.PostgreSQL.Unpacked())
+	image := probeImage("loader-postgres")
+	mustDo(t, importOnce(images.PostgreSQL, image))
+	deploy := func(target string, want ...string) {
+		t.Helper()
+		d.set("POSTGRES_IMAGE="+image, "TARGET="+target)
+		d.do(t, want, "deploy", "--timeout", "5m", "-c", "wrong-path.yaml", "up")
+	}
+	hasRow := func() {
+		t.Helper()
+		d.awaitDatabase(t)
+		if got := d.sql(t, "TABLE t"); got != "4711" {
+			t.Errorf("the table has %q", got)
+		}
+	}
+	deploy(wrong, "mount up_data at "+right, "done, but see the warnings")
+	d.sql(t, "CREATE TABLE t AS SELECT 4711 AS n")
+	home, _ := d.awaitMirrors(t, "n1", "up_data")
+	d.do(t, []string{"its database is gone", "mount up_data at " + right}, "risks", "up")
+	d.fail(t, []string{"second database server"}, "run", "up_db")
+
+	d.fail(t, []string{"can run only on " + home}, "node", "drain", "--yes", home)
+	d.awaitOutput(t, "orch node activate "+home, "why", "up_db.1")
+	d.do(t, nil, "node", "activate", home)
+	hasRow()
+
+	d.do(t, nil, "service", "scale", "up_db=0")
+	labels := make(client.Filters).Add("label", labelLab+"="+d.Options().Name, "orch.service=up_db", "orch.target="+right)
+	found, err := d.engine.VolumeList(t.Context(), client.VolumeListOptions{Filters: labels})
+	if err != nil || len(found.Items) != 1 {
+		t.Fatalf("the anonymous volumes: %+v, %v", found.Items, err)
+	}
+	if out, err := exec.CommandContext(t.Context(), "cp", "-a", found.Items[0].Mountpoint+"/.", d.path(t, home, "up_data")).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	deploy(right, "everything runs")
+	hasRow()
+
+	primary, _ := d.awaitMirrors(t, "n1", "up_data")
+	d.kill(t, primary)
+	d.awaitDown(t, primary)
+	hasRow()
+	if nodes := nodesOf(d.mustServe(t, "up_db")); slices.Contains(nodes, primary) {
+		t.Errorf("it runs on %v", nodes)
+	}
+}
