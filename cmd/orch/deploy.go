@@ -27,7 +27,7 @@ func newDeployCommand(c *cli.Daemon) *cobra.Command {
 	var w converge.Flags
 	var plan cli.Plan
 	var message string
-	var prune, keepReplicas, takeRoutes, noDeps bool
+	var prune, keepReplicas, takeRoutes, noDeps, strict bool
 	cmd := &cobra.Command{
 		Use:   "deploy [-c FILE] [STACK]",
 		Short: "Deploy a new stack or update an existing stack",
@@ -47,6 +47,7 @@ tasks run. Services that did not change keep their tasks.
 				return fmt.Errorf("nothing was deployed:\n%w", err)
 			}
 			req.Prune, req.TakeRoutes, req.NoDeps, req.Message = prune, takeRoutes, noDeps, message
+			req.Strict = strict
 			if keepReplicas {
 				req.KeepReplicas = project.Unscaled
 			}
@@ -59,13 +60,10 @@ tasks run. Services that did not change keep their tasks.
 					return err
 				}
 				defer cli.PrintWarnings(cmd, project.Closed)
-				unbuilt := lists.Map(builds, func(b *compose.Build) string { return b.Service })
-				return showPlan(cmd, c, &plan, &api.PlanRequest{Deploy: req, Unbuilt: unbuilt}, func(p *api.Plan) { p.Warnings = unanswered(p.Warnings, project) })
+				return showPlan(cmd, c, &plan, planOf(req, builds), func(p *api.Plan) { p.Warnings = unanswered(p.Warnings, project) })
 			}
-			if len(builds) > 0 { // refuse now, because builds take long
-				if err := cli.CheckVersions(cmd, c, req); err != nil {
-					return err
-				}
+			if err := refuseBeforeBuilds(cmd, c, req, builds); err != nil {
+				return err
 			}
 			if err := building.All(cmd, c, req, builds, images.buildOn); err != nil {
 				return err
@@ -76,11 +74,15 @@ tasks run. Services that did not change keep their tasks.
 				return err
 			}
 			res.Warnings = unanswered(res.Warnings, project)
-			defer cli.PrintWarnings(cmd, project.Closed) // as the last lines, because the progress hides earlier ones
+			defer cli.PrintWarnings(cmd, res.Lapses) // as the last lines, because the progress hides earlier ones
+			defer cli.PrintWarnings(cmd, project.Closed)
 			if err := awaitDeployed(cmd, c, &w, req, res, project.Unscaled); err != nil {
 				return err
 			}
 			tellRisks()
+			if req.Strict && !res.Strict {
+				return errors.New("the stack was deployed, but a manager with an older version of orch became the leader, and ignored --strict: read the warnings, and upgrade all managers")
+			}
 			return nil
 		},
 	}
@@ -90,11 +92,32 @@ tasks run. Services that did not change keep their tasks.
 	cmd.Flags().BoolVar(&prune, "remove-orphans", false, "same as --prune: the name of the flag in docker compose")
 	cmd.Flags().BoolVar(&keepReplicas, "keep-replicas", false, "keep the present number of replicas of services whose file names none")
 	cmd.Flags().BoolVar(&takeRoutes, "take-routes", false, "move host names and paths that other stacks have to this one, in one step")
+	cmd.Flags().BoolVar(&strict, "strict", false, "change nothing if the deploy would end backups, or give a deployed database a new and empty place")
 	noDepsFlag(cmd, &noDeps)
 	messageFlag(cmd, &message)
 	plan.Define(cmd)
 	w.Define(cmd, 5*time.Minute)
 	return cmd
+}
+
+// planOf returns the request for the plan of a deploy whose images are not built yet.
+func planOf(req *api.DeployRequest, builds []compose.Build) *api.PlanRequest {
+	return &api.PlanRequest{Deploy: req, Unbuilt: lists.Map(builds, func(b *compose.Build) string { return b.Service })}
+}
+
+// refuseBeforeBuilds returns the refusals that need no image. Builds take long, and change the nodes' images.
+func refuseBeforeBuilds(cmd *cobra.Command, c *cli.Daemon, req *api.DeployRequest, builds []compose.Build) error {
+	if len(builds) == 0 {
+		return nil
+	}
+	if !req.Strict {
+		return cli.CheckVersions(cmd, c, req)
+	}
+	if err := building.Check(req, builds); err != nil {
+		return err
+	}
+	_, err := cli.Call(cmd, c, api.CallPlan, planOf(req, builds))
+	return err
 }
 
 // noDepsFlag defines --no-deps.
@@ -123,9 +146,9 @@ func deployedServices(cmd *cobra.Command, c *cli.Daemon) ([]api.Service, error) 
 }
 
 // awaitDeployed prints what a deploy has changed, and waits until that is true. unscaled are the services
-// whose file names no number of replicas.
+// whose file names no number of replicas. The caller prints the lapses.
 func awaitDeployed(cmd *cobra.Command, c *cli.Daemon, w *converge.Flags, req *api.DeployRequest, res *api.DeployResponse, unscaled []string) error {
-	cli.PrintWarnings(cmd, res.Warnings)
+	cli.PrintEarlyWarnings(cmd, res.Warnings, res.Lapses)
 	g := converge.Goal{Stack: req.Stack, Index: res.Index, Changed: make(map[string]bool), Updated: make(map[string]bool)}
 	var removed []string
 	for _, s := range res.Services {

@@ -51,3 +51,54 @@ func TestQuietBuild(t *testing.T) {
 		}
 	}
 }
+
+// upgrade gives the only node this version of orch.
+func (f *fakeCluster) upgrade() {
+	node := api.Node{ID: "id-n1", Hostname: "n1", Role: api.RoleManager, State: api.NodeReady, Info: api.NodeInfo{OrchVersion: "0.6", EngineVersion: "28"}.WithFeatures()}
+	f.answers.Store(api.CallNodes.Path, api.NodeList{Nodes: []api.NodeEntry{{Node: node, Leader: true, Voter: true}}})
+}
+
+func TestLapsesComeLast(t *testing.T) {
+	f := newFakeCluster(t)
+	warnings, lapses := []string{"the backups end", "something else"}, []string{"the backups end"}
+	deployed := api.DeployResponse{Services: []api.ServiceChange{{Name: "web", Action: "updated"}}, Warnings: warnings, Lapses: lapses}
+	f.answers.Store(api.CallDeploy.Path, deployed)
+	f.answers.Store(api.CallRollBackStack.Path, deployed)
+	f.answers.Store(api.CallSetService.Path, api.SetServiceResponse{Service: "web", Warnings: warnings, Lapses: lapses})
+	f.answers.Store(api.CallSteer.Path, api.UpdateResponse{Service: "web", Warnings: &warnings, Lapses: &lapses})
+	f.answers.Store(api.CallPlan.Path, api.Plan{Consequences: api.Consequences{Warnings: warnings, Lapses: lapses}})
+	for _, line := range []string{"deploy -d shop", "deploy --plan shop", "stack rollback -d shop", "service update -d --force report", "service rollback -d report"} {
+		_, stderr, status := runIn(t, t.Context(), strings.Fields(line)...)
+		if want := "warning: something else\nwarning: the backups end\n"; status != 0 || stderr != want {
+			t.Errorf("orch %s: exit status %d:\n%s", line, status, stderr)
+		}
+	}
+	if stdout, _, _ := runIn(t, t.Context(), "deploy", "--plan", "--format", "json", "shop"); !strings.Contains(stdout, `"lapses"`) {
+		t.Errorf("the plan lacks its lapses:\n%s", stdout)
+	}
+}
+
+func TestStrictIsNeverIgnored(t *testing.T) {
+	f := newFakeCluster(t)
+	_, stderr, status := runIn(t, t.Context(), "deploy", "-d", "--strict", "shop")
+	if status != 1 || f.writes.Load() != 0 || !strings.Contains(stderr, "`--strict` needs orch 0.6: upgrade n1 first") {
+		t.Errorf("with an older manager: exit status %d, %d writes:\n%s", status, f.writes.Load(), stderr)
+	}
+	f.upgrade() // but the answer is that of an older leader
+	if _, stderr, status = runIn(t, t.Context(), "deploy", "-d", "--strict", "shop"); status != 1 || !strings.Contains(stderr, "ignored --strict") {
+		t.Errorf("after a change of leader: exit status %d:\n%s", status, stderr)
+	}
+}
+
+func TestStrictRefusesBeforeTheBuild(t *testing.T) {
+	f := newFakeCluster(t)
+	f.upgrade()
+	f.write(t, "Dockerfile", "FROM scratch")
+	f.write(t, "compose.yaml", "services: {web: {build: .}}")
+	f.answers.Store(api.CallPlan.Path, api.Errorf(api.CodeConflict, "the backups would end"))
+	serveBuilder(t, "")
+	stdout, stderr, status := runIn(t, t.Context(), "deploy", "--strict", "shop")
+	if status != 1 || !strings.Contains(stderr, "the backups would end") || strings.Contains(stdout+stderr, "output of a step") {
+		t.Errorf("exit status %d:\n%s%s", status, stdout, stderr)
+	}
+}

@@ -49,7 +49,8 @@ func reportPlan(cmd *cobra.Command, p *cli.Plan, plan *api.Plan) {
 		return
 	}
 	printPlan(cmd.OutOrStdout(), plan, p.Unknown)
-	cli.PrintWarnings(cmd, plan.Warnings)
+	cli.PrintEarlyWarnings(cmd, plan.Warnings, plan.Lapses)
+	cli.PrintWarnings(cmd, plan.Lapses)
 	fmt.Fprintln(cmd.OutOrStdout(), "\nThis is a plan: nothing was changed.")
 }
 

@@ -43,9 +43,14 @@ func steer(cmd *cobra.Command, c *cli.Daemon, w *converge.Flags, plan *cli.Plan,
 	if err != nil {
 		return err
 	}
-	if res.Warnings != nil {
-		cli.PrintWarnings(cmd, *res.Warnings)
+	var lapses []string
+	if res.Lapses != nil {
+		lapses = *res.Lapses
 	}
+	if res.Warnings != nil {
+		cli.PrintEarlyWarnings(cmd, *res.Warnings, lapses)
+	}
+	defer cli.PrintWarnings(cmd, lapses)
 	fmt.Fprintf(cmd.OutOrStdout(), "%s: %s\n", res.Service, res.Action)
 	if res.Reverts != nil {
 		printFields(cmd.OutOrStdout(), *res.Reverts)

@@ -49,6 +49,7 @@ reverts.`,
 				return err
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "%s: %s\n", res.Service, withNote(res.Action, res.Note))
+			defer cli.PrintWarnings(cmd, res.Lapses)
 			g := goalOf(res.Service, res.Action, res.Index)
 			g.Beside = map[string]bool{res.Service: onlyScales(cmd)}
 			return u.wait.Await(cmd, c, g)
@@ -102,7 +103,7 @@ func (u *serviceUpdate) run(cmd *cobra.Command, c *cli.Daemon, service string) (
 		}
 		res, err := cli.Call(cmd, c, api.CallSetService, req)
 		if api.CodeOf(err) != api.CodeConflict || reflect.DeepEqual(req.Was, last) {
-			cli.PrintWarnings(cmd, res.Warnings)
+			cli.PrintEarlyWarnings(cmd, res.Warnings, res.Lapses)
 			return res, err
 		}
 		service, last = string(req.Service), req.Was

@@ -171,6 +171,7 @@ added since are removed. Routes keep today's protection, and the data in volumes
 				return withoutHistory(err)
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "%s: returning to release %d\n", req.Stack, res.RollbackTo)
+			defer cli.PrintWarnings(cmd, res.Lapses)
 			return awaitDeployed(cmd, c, &w, &api.DeployRequest{Stack: req.Stack}, res, nil)
 		},
 	}

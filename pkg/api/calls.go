@@ -149,6 +149,8 @@ type DeployRequest struct {
 	Message string `json:"message,omitempty"`
 	// NoDeps lets this change pass the services' dependencies; see Service.Passes.
 	NoDeps bool `json:"noDeps,omitempty"`
+	// Strict refuses a deploy that has Consequences.Lapses.
+	Strict bool `json:"strict,omitempty"`
 }
 
 // NetworkSpec is a network declared by a stack.
@@ -182,6 +184,10 @@ type DeployResponse struct {
 	Volumes []PlannedObject `json:"volumes,omitempty"`
 	// RollbackTo is the release that a stack's rollback returns to.
 	RollbackTo int `json:"rollbackTo,omitempty"`
+	// Lapses are those of Consequences.
+	Lapses []string `json:"lapses,omitempty"`
+	// Strict confirms that field of the request. An older leader ignores the field, and leaves this one unset.
+	Strict bool `json:"strict,omitempty"`
 }
 
 // ServiceChange is the effect of a deploy on a service.
@@ -426,6 +432,8 @@ type UpdateResponse struct {
 	Warnings *[]string `json:"warnings,omitempty"`
 	// Reverts has the settings that a rollback changes; nil for other actions, and from older leaders.
 	Reverts *[]FieldChange `json:"reverts,omitempty"`
+	// Lapses are those of Consequences; nil if there are none.
+	Lapses *[]string `json:"lapses,omitempty"`
 }
 
 // SteerRequest controls the update of a service.

@@ -48,6 +48,8 @@ const (
 	FeatureLists NodeFeature = "lists"
 	// FeatureNoDeps is Service.NoDeps, and that field of the requests.
 	FeatureNoDeps NodeFeature = "no-deps"
+	// FeatureStrict is DeployRequest.Strict.
+	FeatureStrict NodeFeature = "strict"
 	// FeatureClientWait is Balance.ClientWait, and the wait of new clients for a Successor.
 	FeatureClientWait NodeFeature = "client-wait"
 	// FeaturePathTests: the node answers the probes of paths through the overlay, and echoes by gossip.
@@ -83,6 +85,7 @@ var featureNames = map[NodeFeature]string{
 	FeatureReboots:       "handovers for reboots",
 	FeatureLists:         "named lists of addresses",
 	FeatureNoDeps:        "changes that pass dependencies",
+	FeatureStrict:        "strict deploys",
 	FeatureClientWait:    "clients that wait for the next task",
 	FeaturePathTests:     "the newer tests of paths",
 	FeatureHaltHints:     "a network for the tasks of a shutdown",

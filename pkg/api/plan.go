@@ -72,6 +72,9 @@ type Consequences struct {
 	// Partial: the change takes too many steps to foresee them all. Only its first steps are described.
 	Partial  bool     `json:"partial,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
+	// Lapses repeats the warnings about protection that ends: a volume is no longer backed up, or a database gets a
+	// new and empty place.
+	Lapses []string `json:"lapses,omitempty"`
 }
 
 // Step is the start or the stop of a task.

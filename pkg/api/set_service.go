@@ -31,6 +31,7 @@ type SetServiceResponse struct {
 	Action   string    `json:"action"`         // created, updated, resumed, unchanged
 	Note     string    `json:"note,omitempty"` // that of a PlannedService
 	Warnings []string  `json:"warnings,omitempty"`
+	Lapses   []string  `json:"lapses,omitempty"` // those of Consequences
 }
 
 // Validate makes all checks that need no state of the cluster.

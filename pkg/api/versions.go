@@ -131,6 +131,7 @@ var additions = []addition{
 		stored:  func(c *Change) bool { return c.Cluster.hasNamedProxies() }},
 
 	{name: "`--no-deps`", since: "0.6", feature: FeatureNoDeps, deploy: func(r *DeployRequest) bool { return r.NoDeps }},
+	{name: "`--strict`", since: "0.6", feature: FeatureStrict, deploy: func(r *DeployRequest) bool { return r.Strict }},
 	{name: "`x-orch.client_wait`", since: "0.6", feature: FeatureClientWait, // an older worker lets no connection wait
 		spec: func(s *ServiceSpec) bool { return s.Balance.ClientWait != 0 }},
 }

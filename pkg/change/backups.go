@@ -1,7 +1,6 @@
 package change
 
 import (
-	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -23,33 +22,6 @@ func (p *Plan) setBackupPolicies() error {
 	changes, err := volume.PlanPolicies(p.in.Snapshot, p.after, changed)
 	p.Add(changes...)
 	return err
-}
-
-// warnDroppedBackups warns about volumes whose last policy an edit takes from a service, or removes with a renamed one.
-func (p *Plan) warnDroppedBackups() (warnings []string) {
-	changed := p.ChangedIn(backupPolicies)
-	if len(changed) == 0 {
-		return nil
-	}
-	covered := make(map[string]bool)
-	for _, svc := range p.after.Services {
-		for _, policy := range svc.Spec.Backups {
-			covered[policy.Volume] = true
-		}
-	}
-	for _, old := range p.in.Snapshot.Services {
-		for _, policy := range old.Spec.Backups {
-			concerned := func(svc *api.Service) bool {
-				return svc.ID == old.ID || slices.ContainsFunc(svc.Spec.Task.Mounts, func(m api.Mount) bool { return m.Source == policy.Volume })
-			}
-			if !covered[policy.Volume] && slices.ContainsFunc(changed, concerned) {
-				warnings = append(warnings, fmt.Sprintf("volume %s is no longer backed up: no service has it with x-orch.backup any more. Its backups stay in the store %s",
-					policy.Volume, policy.Store))
-			}
-		}
-	}
-	slices.Sort(warnings)
-	return slices.Compact(warnings)
 }
 
 // backupFields returns a policy by the keys of a compose file.

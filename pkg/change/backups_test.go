@@ -39,18 +39,19 @@ func TestChangedBackupPolicy(t *testing.T) {
 	if diff := cmp.Diff(want, changed.Describe().Services[0].Fields); diff != "" {
 		t.Errorf("fields (-want +got):\n%s", diff)
 	}
-	if svc := changed.Outcomes[0].Service; svc.Update != nil || changed.warnDroppedBackups() != nil {
-		t.Errorf("a changed policy starts the update %+v, and warns %q", svc.Update, changed.warnDroppedBackups())
+	if svc := changed.Outcomes[0].Service; svc.Update != nil || changed.Lapses() != nil {
+		t.Errorf("a changed policy starts the update %+v, and has the lapses %q", svc.Update, changed.Lapses())
 	}
 
 	next.Backups = nil
-	const warning = "volume blog_data is no longer backed up: no service has it with x-orch.backup any more. Its backups stay in the store offsite"
-	if got := deploy(next).Consequences().Warnings; len(got) == 0 || got[0] != warning {
+	const warning = "volume blog_data is no longer backed up: no service has it with x-orch.backup any more. Its backups stay in the store offsite. " +
+		"To go on with them, deploy all compose files, with the one that has this key"
+	if got := deploy(next).Consequences().Warnings; len(got) == 0 || got[len(got)-1] != warning {
 		t.Errorf("without the policy: %q", got)
 	}
 	other := web.Spec
 	other.Name, other.Ports = "blog_other", nil
-	if got := deploy(next, other).warnDroppedBackups(); got != nil {
+	if got := deploy(next, other).Lapses(); got != nil {
 		t.Errorf("another service takes the policy over: %q", got)
 	}
 	if got := runSpec(&web.Spec, "id", &api.Run{}).Backups; got != nil {

@@ -28,6 +28,9 @@ func (p *Plan) check() error {
 	if err != nil {
 		return err
 	}
+	if err := p.checkLapses(); err != nil { // before the features, which tell of them
+		return err
+	}
 	for _, check := range p.in.Checks {
 		if err := check(p); err != nil {
 			return err

@@ -1,7 +1,6 @@
 package change
 
 import (
-	"fmt"
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -74,16 +73,6 @@ func (p *Plan) noteSharedPaths() {
 			p.Add(api.Change{Service: &next})
 		}
 	}
-}
-
-// warnRelocated warns if a database server gets another directory, unless it returns to its previous one.
-func warnRelocated(old, next *api.Service) []string {
-	from, to, relocated := database.Relocated(old, next)
-	if !relocated || next.Update.IsRollback() {
-		return nil
-	}
-	return []string{fmt.Sprintf("service %s gets another directory for its database, %s instead of %s. The database starts empty, unless its files are there. "+
-		"The old files stay, and `orch service rollback %[1]s` returns to them", next.Spec.Name, to, from)}
 }
 
 // warnMirrorReplicas warns when the replicas of a program other than a known database begin to share a mirror.

@@ -26,6 +26,8 @@ type Deploy struct {
 	Basis *api.Snapshot
 	// Paths are the nodes' answers about the paths of database servers.
 	Paths database.Paths
+	// Contents are the nodes' answers about the new directories of database servers.
+	Contents database.Contents
 }
 
 func (d Deploy) apply(p *Plan) error {
@@ -34,6 +36,7 @@ func (d Deploy) apply(p *Plan) error {
 		return api.Errorf(api.CodeConflict, "stack %s was changed at the same time: nothing was done; try again", d.Stack)
 	}
 	p.LearnPaths(d.Paths)
+	p.LearnContents(d.Contents)
 	networks, err := planNetworks(p.after, d.DeployRequest, p.in.NewID)
 	if err != nil {
 		return err

@@ -31,6 +31,10 @@ func (p *Plan) Outline() Outline {
 			}
 		}
 	}
+	for _, l := range p.lapses {
+		outline.Lapses = append(outline.Lapses, l.String())
+	}
+	outline.Warnings = append(outline.Warnings, outline.Lapses...)
 	for _, o := range p.Outcomes {
 		hasGap := slices.Contains(outline.Outages, api.Outage{Service: o.Service.Spec.Name})
 		outline.Services = append(outline.Services, p.outlineOf(o, stops[o.Service.ID], hasGap))

@@ -39,9 +39,11 @@ type Plan struct {
 
 	in       Input
 	edits    []Edit
-	after    *api.Snapshot  // with Changes
-	orphans  []*api.Service // see orphans.go
-	paths    database.Paths // see LearnPaths
+	after    *api.Snapshot     // with Changes
+	orphans  []*api.Service    // see orphans.go
+	paths    database.Paths    // see LearnPaths
+	contents database.Contents // see LearnContents
+	lapses   []Lapse
 	warnings []string
 	shown    func(*api.Service) bool       // see ShowOnly; nil: all
 	stored   map[api.ServiceID][]*api.Task // see storedTasks

@@ -18,6 +18,8 @@ type SetService struct {
 	*api.SetServiceRequest
 	// Paths are the nodes' answers about the path of a database server.
 	Paths database.Paths
+	// Contents are those of a Deploy.
+	Contents database.Contents
 }
 
 func (e SetService) apply(p *Plan) error {
@@ -26,6 +28,7 @@ func (e SetService) apply(p *Plan) error {
 		return err
 	}
 	p.LearnPaths(e.Paths)
+	p.LearnContents(e.Contents)
 	if old != nil {
 		spec.Task.RegistryAuth = Credentials(spec.Task.RegistryAuth, spec.Task.Image, old)
 		p.putByHand(old, p.SettleSingleton(old, spec))

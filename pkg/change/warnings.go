@@ -19,10 +19,10 @@ func (f *forecast) warnings(c *api.Consequences) (warnings []string) {
 	for _, svc := range f.plan.ChangedIn(taskSpec, order, placement) {
 		warnings = slices.Concat(warnings, f.warnOrder(svc), warnAnonymous(f.before, svc))
 		if old := f.before.Services[svc.ID]; old != nil {
-			warnings = slices.Concat(warnings, warnReread(&old.Spec, &svc.Spec), warnUnbound(&old.Spec, &svc.Spec), warnRelocated(old, svc))
+			warnings = slices.Concat(warnings, warnReread(&old.Spec, &svc.Spec), warnUnbound(&old.Spec, &svc.Spec))
 		}
 	}
-	warnings = slices.Concat(warnings, f.held, f.warnCopies(c.Volumes), f.warnLeft(c), f.plan.warnDroppedBackups())
+	warnings = slices.Concat(warnings, f.held, f.warnCopies(c.Volumes), f.warnLeft(c))
 	for _, svc := range f.services() {
 		warnings = slices.Concat(warnings, f.warnReverted(svc), f.warnRollbackWithout(svc), f.warnScaleGap(svc, c), f.warnStuck(svc, c))
 	}

@@ -9,6 +9,7 @@
 //	misplaced.go  finds servers that write beside their volume
 //	home.go       says which node a server waits for, if no named volume has its files; home_plan.go records that
 //	singleton.go  says which servers must be singletons
+//	place.go      says whether a change gives a server another directory, and whether that one has files
 //	advice.go     words the problems
 package database
 
@@ -244,19 +245,6 @@ func Inherited(svc *api.Service, old *api.Task, on *api.Node) (Directory, bool) 
 	next := data.Of(taskOf(svc, old.SlotKey()), on)
 	had, wasServer := DirectoryOf(old, on)
 	return next, wasServer && next.Same(had)
-}
-
-// Relocated returns both directories of a server whose next spec has another one. Each is a node's path, or a volume's
-// name with the path in it. It returns false if the directory stays, or if one of the specs is no server.
-func Relocated(old, next *api.Service) (from, to string, _ bool) {
-	had, wasServer := Serves(&old.Spec)
-	has, isServer := Serves(&next.Spec)
-	if !wasServer || !isServer {
-		return "", "", false
-	}
-	t := taskOf(next, api.SlotKey{Slot: 1})
-	before, after := had.Of(t, nil), has.Of(t, nil)
-	return before.key(), after.key(), !before.Same(after)
 }
 
 // taskOf returns the next task of a slot, as far as placeholders need it.

@@ -37,7 +37,9 @@ func (m *member) listFeatures() feature.List {
 	}}
 	return feature.List{
 		deployers.New(),
-		volumes.New(volumes.Config{Engine: m.engine, View: m.view, Changed: m.agent.Changed, MirrorIsMounted: m.mirrors.IsMounted, Log: m.log}),
+		volumes.New(volumes.Config{
+			Engine: m.engine, View: m.view, VolumePath: m.engine.VolumePath, Changed: m.agent.Changed, MirrorIsMounted: m.mirrors.IsMounted, Log: m.log,
+		}),
 		mirrors.New(m.mirrors),
 		mirrors.NewImages(mirrors.ImagesConfig{Engine: m.engine, ImagesOf: m.managers.Images}),
 		mirrors.NewGuards(m.mirrors, m.engine.GuardVolumes),

@@ -177,13 +177,13 @@ var rules = map[string]rule{
 	"pkg/feature/mirrors":      {ours: feature("pkg/mirror", "pkg/overview", "pkg/reboot", "pkg/risk", "pkg/tree")},
 	"pkg/feature/netrules":     {ours: feature("pkg/addrset")},
 	"pkg/feature/notify":       {ours: feature("pkg/feature/notify/news", "pkg/feature/notify/send", "pkg/overview", "pkg/reboot")},
-	"pkg/feature/notify/news":  {pure: true, ours: []string{"pkg/api", "pkg/doctor", "pkg/overview", "pkg/plain"}},
+	"pkg/feature/notify/news":  {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/doctor", "pkg/overview", "pkg/plain"}},
 	"pkg/feature/notify/send":  {ours: []string{"pkg/api", "pkg/feature/notify/news"}, outside: []string{"github.com/emersion"}},
 	"pkg/feature/outliers":     {ours: feature("pkg/overview")},
 	"pkg/feature/reboots":      {ours: feature("pkg/reboot", "pkg/risk")},
 	"pkg/feature/risks":        {ours: feature("pkg/overview", "pkg/risk")},
 	"pkg/feature/releases":     {ours: feature("pkg/door/pastroutes")},
-	"pkg/feature/volumes":      {ours: feature(), outside: []string{"github.com/docker/go-units"}},
+	"pkg/feature/volumes":      {ours: feature("pkg/tree"), outside: []string{"github.com/docker/go-units"}},
 	"pkg/feature/webui":        {ours: feature("pkg/ui")},
 
 	// The socket that answers Docker's API.

@@ -133,7 +133,7 @@ func (d *daemon) saveManagers(addrs []string) {
 // newerFeatures lists the features that the model's older nodes lack.
 var newerFeatures = []api.NodeFeature{
 	api.FeatureVersionCheck, api.FeatureReceipts, api.FeatureVolumeRecords, api.FeatureAbsence, api.FeatureMirrorMarks, api.FeatureReboots,
-	api.FeatureNoDeps,
+	api.FeatureNoDeps, api.FeatureStrict,
 }
 
 // info describes the node to its agent.

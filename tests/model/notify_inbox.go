@@ -180,7 +180,7 @@ func (b *inbox) receive(m *news.Message, from sender) {
 		b.quorumLost = from.daemon
 	case news.QuorumBack:
 		b.quorumLost = nil
-	case news.Test:
+	case news.Test, news.ProtectionEnded:
 	}
 }
 

@@ -17,7 +17,10 @@ func (s *Server) Deploy(ctx context.Context, req *api.DeployRequest) (*api.Deplo
 	}
 	return commitPrepared(ctx, s, edit, func(plan *change.Plan) *api.DeployResponse {
 		outline := plan.Outline()
-		return &api.DeployResponse{Services: serviceChanges(plan, &outline), Volumes: outline.Volumes, Warnings: slices.Concat(edit.warnings, outline.Warnings)}
+		return &api.DeployResponse{
+			Services: serviceChanges(plan, &outline), Volumes: outline.Volumes,
+			Warnings: slices.Concat(edit.warnings, outline.Warnings), Lapses: outline.Lapses, Strict: req.Strict,
+		}
 	})
 }
 
@@ -53,6 +56,9 @@ func (s *Server) prepareDeploy(ctx context.Context, req *api.DeployRequest, unbu
 	if err != nil {
 		return p, err
 	}
-	p.Edit = change.Deploy{DeployRequest: req, Refreshed: pinned.Refreshed, Paths: feature.AskPaths(ctx, s.Manager, req.Services...)}
+	p.Edit = change.Deploy{
+		DeployRequest: req, Refreshed: pinned.Refreshed,
+		Paths: feature.AskPaths(ctx, s.Manager, req.Services...), Contents: feature.AskContents(ctx, s.Manager, req.Services...),
+	}
 	return p, nil
 }

@@ -22,7 +22,7 @@ func (s *Server) SetService(ctx context.Context, req *api.SetServiceRequest) (*a
 		planned := outline.Services[0]
 		return &api.SetServiceResponse{
 			ID: plan.Outcomes[0].Service.ID, Service: planned.Name, Action: string(planned.Action), Note: planned.Note,
-			Warnings: slices.Concat(edit.warnings, outline.Warnings),
+			Warnings: slices.Concat(edit.warnings, outline.Warnings), Lapses: outline.Lapses,
 		}
 	})
 }
@@ -41,7 +41,7 @@ func (s *Server) prepareSetService(ctx context.Context, req *api.SetServiceReque
 	}
 	next := *req
 	next.Spec.Task.Pin = check.Services[0].Task.Pin
-	p.Edit = change.SetService{SetServiceRequest: &next, Paths: feature.AskPaths(ctx, s.Manager, req.Spec)}
+	p.Edit = change.SetService{SetServiceRequest: &next, Paths: feature.AskPaths(ctx, s.Manager, req.Spec), Contents: feature.AskContents(ctx, s.Manager, req.Spec)}
 	return p, nil
 }
 

@@ -52,8 +52,12 @@ func (s *Server) changeService(ctx context.Context, edit change.Edit, earlier ..
 	return feature.Commit(ctx, s.Manager, edit, func(plan *change.Plan) *api.UpdateResponse {
 		o := plan.Outcomes[0]
 		res := &api.UpdateResponse{Service: o.Service.Spec.Name, Stack: o.Service.Stack, Action: string(o.Action)}
-		if warnings := slices.Concat(earlier, plan.Consequences().Warnings); len(warnings) > 0 {
+		consequences := plan.Consequences()
+		if warnings := slices.Concat(earlier, consequences.Warnings); len(warnings) > 0 {
 			res.Warnings = &warnings
+		}
+		if len(consequences.Lapses) > 0 {
+			res.Lapses = &consequences.Lapses
 		}
 		if reverts := plan.Reverts(); len(reverts) > 0 {
 			res.Reverts = &reverts

@@ -2,6 +2,7 @@
 //
 //	targets.go   the procedures of `orch notify`
 //	watch.go     the leader looks at the cluster, and queues the messages that package news plans
+//	lapses.go    a change that ends protection queues its own message
 //	deliver.go   the leader empties each target's queue with package send, and calls the heartbeats
 //	quorum.go    without a leader, one manager reports that by itself
 //	records.go   the targets, what they were told, their timers and their queues
@@ -43,6 +44,7 @@ func New(cfg Config) feature.Feature {
 	quorum := &quorumWatch{Config: cfg}
 	return feature.Feature{
 		Name:     "notifications",
+		Check:    tellLapses,
 		Problems: problems,
 		ServeManager: func(mux *rpc.Mux, m *feature.Manager) {
 			s := server{m, cfg.Send}

@@ -92,6 +92,7 @@ func (s server) prepare(ctx context.Context, snap *api.Snapshot, req *api.RollBa
 		return nil, err
 	}
 	back.Paths = feature.AskPaths(ctx, s.Manager, back.Services...)
+	back.Contents = feature.AskContents(ctx, s.Manager, back.Services...)
 	warnings, err := s.CheckDeploy(ctx, back.DeployRequest)
 	back.warnings = append(back.warnings, warnings...)
 	return back, err
@@ -118,7 +119,7 @@ func (s server) rollBack(ctx context.Context, req *api.RollBackStackRequest) (*a
 	}
 	return feature.Commit(ctx, s.Manager, back.Deploy, func(plan *change.Plan) *api.DeployResponse {
 		described := back.describe(plan)
-		res := &api.DeployResponse{RollbackTo: back.RollbackTo, Warnings: described.Warnings}
+		res := &api.DeployResponse{RollbackTo: back.RollbackTo, Warnings: described.Warnings, Lapses: described.Lapses}
 		for _, planned := range described.Services {
 			res.Services = append(res.Services, api.ServiceChange{Name: planned.Name, Action: string(planned.Action), Note: planned.Note})
 		}

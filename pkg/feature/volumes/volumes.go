@@ -20,6 +20,8 @@ type Config struct {
 	Engine Engine
 	// View returns the state as the node knows it; nil before the first contact with a manager.
 	View func() *api.Snapshot
+	// VolumePath returns the directory with a volume's content. Without it, the node cannot look into directories.
+	VolumePath func(ctx context.Context, name string) (string, error)
 	// Changed makes the node report its volumes again.
 	Changed func()
 	// MirrorIsMounted reports whether a mirror may be mounted on a volume's directory. It is optional.
@@ -44,7 +46,7 @@ func New(cfg Config) feature.Feature {
 		Plan: func(snap *api.Snapshot, now time.Time, _ func() string) ([]api.Change, time.Time) {
 			return append(database.PlanHomes(snap), volume.Step(snap, now)...), time.Time{}
 		},
-		Survey:   preflight,
+		Survey:   survey,
 		Problems: databaseProblems,
 		ServeManager: func(mux *rpc.Mux, m *feature.Manager) {
 			rpc.Serve(mux, api.CallForgetVolume, func(ctx context.Context, req *api.ForgetVolumeRequest) (*api.ForgetVolumeResponse, error) {
@@ -57,6 +59,9 @@ func New(cfg Config) feature.Feature {
 			paths := newPathFinder()
 			rpc.Serve(mux, feature.CallNetworkPaths, paths.networkPaths)
 			rpc.Serve(mux, callResolvePaths, paths.resolvePaths)
+			if cfg.VolumePath != nil {
+				rpc.Serve(mux, feature.CallPlaceFiles, placeFinder{cfg.VolumePath, make(chan struct{}, 1)}.placeFiles)
+			}
 		},
 		RunLeader: lead,
 		RunNode:   cfg.run,

@@ -37,6 +37,7 @@ func commitService(ctx context.Context, m *feature.Manager, req *api.DockerChang
 	}
 	edit := change.Func(func(p *change.Plan) error {
 		p.LearnPaths(asked.paths)
+		p.LearnContents(asked.contents)
 		return serviceEdit(req, asked.pin)(p)
 	})
 	return feature.Commit(ctx, m, edit, func(plan *change.Plan) *api.DockerChanged {
@@ -48,6 +49,7 @@ func commitService(ctx context.Context, m *feature.Manager, req *api.DockerChang
 type nodesAnswer struct {
 	pin      *api.ImagePin // nil: the image was not looked up
 	paths    database.Paths
+	contents database.Contents
 	warnings []string
 }
 
@@ -59,6 +61,7 @@ func askNodes(ctx context.Context, m *feature.Manager, req *api.DockerChange) (a
 		return answer, err
 	}
 	answer.paths = feature.AskPaths(ctx, m, d.spec)
+	answer.contents = feature.AskContents(ctx, m, d.spec)
 	spec, resolves := d.spec, true
 	spec.Name = cmp.Or(spec.Name, "without a name") // for messages
 	if old := d.old; old != nil {

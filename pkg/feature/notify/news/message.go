@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/doctor"
 	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/plain"
@@ -22,6 +23,7 @@ const (
 	DeployPaused     Event = "deploy-paused"
 	DeployRolledBack Event = "deploy-rolled-back"
 	DeploySucceeded  Event = "deploy-succeeded"
+	ProtectionEnded  Event = "protection-ended"
 	QuorumLost       Event = "quorum-lost"
 	QuorumBack       Event = "quorum-back"
 	Test             Event = "test"
@@ -140,6 +142,25 @@ func label(kind api.Kind, name string) string {
 func NewTest(target string) Message {
 	m := newMessage(Test, "test of the notifications", nil)
 	m.Note = "The target " + target + " works."
+	return m
+}
+
+// NewLapses returns the message about the protection that one change ends. There must be a lapse.
+func NewLapses(lapses []change.Lapse, by api.Author) Message {
+	var items []Item
+	for _, l := range lapses {
+		items = append(items, newItem(l.Kind, l.Name, l.State, l.Cause, l.Do))
+	}
+	first := lapses[0]
+	changed := label(first.Kind, first.Name)
+	if first.Stack != "" {
+		changed = "stack " + first.Stack
+	}
+	m := newMessage(ProtectionEnded, "a change of "+changed+" has ended the protection of data", items)
+	m.Stack = first.Stack
+	if by != (api.Author{}) {
+		m.Note = line("The change was made by "+by.String()+".", maxWhy)
+	}
 	return m
 }
 

@@ -1,0 +1,202 @@
+package change
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/database"
+	"github.com/orch-dev/orch/pkg/find"
+)
+
+// Lapse is protection that a change ends in passing: a volume is no longer backed up, or a database gets a new and empty
+// place. A command prints lapses last, notifications tell of them, and a strict deploy is refused for them.
+type Lapse struct {
+	Kind  api.Kind // a volume or a service
+	Name  string
+	Stack string
+	// State and Cause follow the object's name in a notification.
+	State, Cause string
+	// Why and Do are the sentences of the warning.
+	Why, Do string
+}
+
+// String returns the warning.
+func (l Lapse) String() string { return l.Why + ". " + l.Do }
+
+// Lapses returns the protection that the plan ends.
+func (p *Plan) Lapses() []Lapse { return p.lapses }
+
+// LearnContents gives the plan the nodes' answers about the new directories of database servers.
+func (p *Plan) LearnContents(found database.Contents) {
+	if found != nil {
+		p.contents = found
+	}
+}
+
+// checkLapses finds the plan's lapses, and refuses a strict deploy that has any.
+func (p *Plan) checkLapses() error {
+	p.lapses = slices.Concat(p.endedBackups(), p.emptyPlaces())
+	deploy, isDeploy := p.deploy()
+	if !isDeploy || !deploy.Strict || len(p.lapses) == 0 {
+		return nil
+	}
+	lines := []string{"nothing was changed, because --strict refuses a deploy that ends protection:"}
+	for _, l := range p.lapses {
+		lines = append(lines, "  "+l.Why)
+	}
+	lines = append(lines, "Check that the deploy has all its compose files, and runs in the right directory. If you mean this change, deploy it once without --strict")
+	return api.Errorf(api.CodeConflict, "%s", strings.Join(lines, "\n"))
+}
+
+// deploy returns the plan's deploy or stack rollback.
+func (p *Plan) deploy() (Deploy, bool) {
+	for _, edit := range p.edits {
+		if deploy, is := edit.(Deploy); is {
+			return deploy, true
+		}
+	}
+	return Deploy{}, false
+}
+
+// endedBackups returns the volumes that lose their last policy. The removal of a service counts only as a part of a deploy.
+func (p *Plan) endedBackups() (lapses []Lapse) {
+	_, isDeploy := p.deploy()
+	prunes := isDeploy && slices.ContainsFunc(p.Outcomes, func(o Outcome) bool { return o.Action == api.ActionRemoved })
+	if !prunes && len(p.ChangedIn(backupPolicies)) == 0 {
+		return nil
+	}
+	covered := make(map[string]bool)
+	for _, svc := range p.after.Services {
+		for _, policy := range svc.Spec.Backups {
+			covered[policy.Volume] = true
+		}
+	}
+	for _, old := range api.Sorted(p.in.Snapshot.Services) {
+		for _, policy := range old.Spec.Backups {
+			if covered[policy.Volume] {
+				continue
+			}
+			covered[policy.Volume] = true // several services may have had the policy
+			const cause = "no service has it with x-orch.backup any more"
+			lapse := Lapse{
+				Kind: api.KindVolume, Name: policy.Volume, Stack: old.Stack, State: "no longer backed up", Cause: cause,
+				Why: fmt.Sprintf("volume %s is no longer backed up: %s", policy.Volume, cause),
+				Do:  fmt.Sprintf("Its backups stay in the store %s. To go on with them, deploy all compose files, with the one that has this key", policy.Store),
+			}
+			if p.backupsMove(old, policy.Volume) {
+				p.Warn("%s. Its backups stay in the store %s", lapse.Why, policy.Store)
+			} else {
+				lapses = append(lapses, lapse)
+			}
+		}
+	}
+	slices.SortFunc(lapses, func(a, b Lapse) int { return cmp.Compare(a.Name, b.Name) })
+	return lapses
+}
+
+// backupsMove reports whether a service leaves a volume for one that exists and gets backups, as on the return to its
+// old volume. Its data then stays protected.
+func (p *Plan) backupsMove(old *api.Service, source string) bool {
+	next := p.after.Services[old.ID]
+	isSource := func(m api.Mount) bool { return m.Source == source }
+	isUser := func(svc *api.Service) bool { return slices.ContainsFunc(svc.Spec.Task.Mounts, isSource) }
+	at := slices.IndexFunc(old.Spec.Task.Mounts, isSource)
+	if next == nil || at < 0 || slices.ContainsFunc(api.Sorted(p.after.Services), isUser) {
+		return false
+	}
+	for _, m := range next.Spec.Task.Mounts {
+		if m.Target == old.Spec.Task.Mounts[at].Target {
+			hasPolicy := slices.ContainsFunc(next.Spec.Backups, func(policy api.BackupPolicy) bool { return policy.Volume == m.Source })
+			exists := slices.ContainsFunc(api.Sorted(p.after.Nodes), func(n *api.Node) bool { return n.Info.HasVolume(m.Source) })
+			return hasPolicy && exists
+		}
+	}
+	return false
+}
+
+// emptyPlaces returns the deployed databases that get a directory without files. It only warns of one with files.
+func (p *Plan) emptyPlaces() (lapses []Lapse) {
+	for _, next := range p.ChangedIn(taskSpec) {
+		old := cmp.Or(p.in.Snapshot.Services[next.ID], p.renamedServer(next))
+		if old == nil {
+			continue
+		}
+		move, relocated := database.Relocated(old, next)
+		if !relocated {
+			continue
+		}
+		cause := fmt.Sprintf("another directory for its database, %s instead of %s", move.To, move.From)
+		what := "service " + next.Spec.Name + " gets " + cause
+		lapse := Lapse{Kind: api.KindService, Name: next.Spec.Name, Stack: next.Stack, Cause: "it has " + cause, Do: wayBack(old, next, move)}
+		switch hasFiles, known := p.contents.HasFiles(p.in.Snapshot, move.To); {
+		case known && !hasFiles:
+			lapse.State, lapse.Why = "starts empty", what+". The database starts empty"
+			lapses = append(lapses, lapse)
+		case p.returns(old, next):
+		case hasFiles:
+			p.Warn("%s. That directory has files. %s", what, lapse.Do)
+		default:
+			lapse.State, lapse.Why = "may start empty", what+". The database starts empty, unless its files are there"
+			lapses = append(lapses, lapse)
+		}
+	}
+	return lapses
+}
+
+// renamedServer returns the database that a new service of a deploy replaces under another name; nil if there is none.
+func (p *Plan) renamedServer(next *api.Service) *api.Service {
+	deploy, isDeploy := p.deploy()
+	if !isDeploy || p.in.Snapshot.Services[next.ID] != nil || !database.IsServer(&next.Spec) {
+		return nil
+	}
+	var replaced *api.Service
+	for _, old := range orphans(p.in.Snapshot, deploy.DeployRequest) {
+		if !database.Succeeds(&old.Spec, &next.Spec) {
+			continue
+		}
+		if _, relocated := database.Relocated(old, next); !relocated {
+			return nil // it keeps the files under its new name
+		}
+		if !p.hasHeir(old) {
+			replaced = old
+		}
+	}
+	return replaced
+}
+
+// hasHeir reports whether another service of the stack takes over a server's directory.
+func (p *Plan) hasHeir(old *api.Service) bool {
+	return slices.ContainsFunc(find.Services(p.after, old.Stack), func(svc *api.Service) bool {
+		_, relocated := database.Relocated(old, svc)
+		return svc.ID != old.ID && database.IsServer(&svc.Spec) && !relocated
+	})
+}
+
+// returns reports whether a database goes back to a directory that it had.
+func (p *Plan) returns(old, next *api.Service) bool {
+	deploy, _ := p.deploy()
+	if deploy.RollbackTo != 0 || next.Update.IsRollback() {
+		return true
+	}
+	if old.Previous == nil || !database.IsServer(old.Previous) {
+		return false
+	}
+	previous := *old
+	previous.Spec = *old.Previous
+	_, differs := database.Relocated(&previous, next)
+	return !differs
+}
+
+// wayBack says how a database gets its old files again.
+func wayBack(old, next *api.Service, move database.Relocation) string {
+	switch {
+	case move.From == database.Place{}:
+		return "The old files are in no named volume: load a dump of them"
+	case old.ID == next.ID && !next.Update.IsRollback():
+		return fmt.Sprintf("The old files stay, and `orch service rollback %s` returns to them", next.Spec.Name)
+	}
+	return fmt.Sprintf("The old files stay: to use them, deploy the service with %s again", move.From)
+}

@@ -1,0 +1,135 @@
+package database
+
+import (
+	"cmp"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+// Place is the directory of the first server of a service. It is zero if the files belong to the container, as in an
+// anonymous volume.
+type Place struct {
+	// Volume is empty for a path of the node.
+	Volume string `json:"volume,omitempty"`
+	// Path is the node's path, or the relative one in Volume.
+	Path string `json:"path,omitempty"`
+	// Shared: the volume is on a file server.
+	Shared bool `json:"shared,omitempty"`
+}
+
+// String names the place in messages.
+func (p Place) String() string { return cmp.Or(path.Join(p.Volume, p.Path), "one in its container") }
+
+// Relocation is a change of a server's directory.
+type Relocation struct{ From, To Place }
+
+// Relocated reports whether next, a later form of a server, has another directory.
+func Relocated(old, next *api.Service) (Relocation, bool) {
+	if !mayServe(&old.Spec) || !isKnownServer(&old.Spec) {
+		return Relocation{}, false
+	}
+	sameProgram := repository(old.Spec.Task.Image) == repository(next.Spec.Task.Image)
+	if !mayServe(&next.Spec) || (!sameProgram && !isKnownServer(&next.Spec)) {
+		return Relocation{}, false
+	}
+	before, wasMounted := mountedDirectory(old)
+	after, isMounted := mountedDirectory(next)
+	var r Relocation
+	if wasMounted {
+		r.From = before.place()
+	}
+	if isMounted {
+		r.To = after.place()
+	}
+	if wasMounted && isMounted {
+		return r, !before.Same(after)
+	}
+	return r, wasMounted || isMounted
+}
+
+// Succeeds reports whether both services run servers of the same program, so that one may replace the other.
+func Succeeds(old, next *api.ServiceSpec) bool {
+	return IsServer(old) && repository(old.Task.Image) == repository(next.Task.Image)
+}
+
+// mayServe returns false for jobs, tools and shells, whatever their image.
+func mayServe(spec *api.ServiceSpec) bool {
+	return !spec.Mode.Job() && spec.Task.Attended == nil && runsServer(&spec.Task)
+}
+
+func isKnownServer(spec *api.ServiceSpec) bool {
+	return IsServer(spec) || (serverImage.MatchString(spec.Task.Image) && !hasOwnProgram(&spec.Task))
+}
+
+// mountedDirectory returns the directory of the first server, if that is in a named volume or a path of the node.
+func mountedDirectory(svc *api.Service) (Directory, bool) {
+	data, isServer := Serves(&svc.Spec)
+	if !isServer {
+		return Directory{}, false
+	}
+	target := path.Clean(data.Mount.Target) + "/"
+	imageDir, imageVolume := postgresLayout(svc.Spec.Task.Image)
+	if dir := cmp.Or(chosenDir(&svc.Spec.Task), imageDir); dir != "" {
+		below, isInMount := strings.CutPrefix(dir+"/", target)
+		isHidden := len(imageVolume) > len(target) && strings.HasPrefix(dir+"/", imageVolume)
+		if !isInMount || isHidden {
+			return Directory{}, false
+		}
+		data.below = below
+	}
+	return data.Of(taskOf(svc, api.SlotKey{Slot: 1}), nil), true
+}
+
+// officialPostgres matches Docker's image of PostgreSQL, with its major version.
+var officialPostgres = regexp.MustCompile(`^(?:docker\.io/)?(?:library/)?postgres:(\d+)`)
+
+// postgresLayout returns the default directory of such an image, and the image's own volume with a slash at its end.
+// Both are empty for other images. A plan has no container yet that could tell.
+func postgresLayout(image string) (dir, volume string) {
+	match := officialPostgres.FindStringSubmatch(image)
+	if match == nil {
+		return "", ""
+	}
+	if major, _ := strconv.Atoi(match[1]); major >= 18 {
+		return "/var/lib/postgresql/" + match[1] + "/docker", "/var/lib/postgresql/"
+	}
+	return "/var/lib/postgresql/data", "/var/lib/postgresql/data/"
+}
+
+func (d Directory) place() Place {
+	if d.NodePath() != "" {
+		return Place{Path: d.outside}
+	}
+	below := strings.TrimPrefix(strings.TrimPrefix(d.inVolume, d.Source), "/")
+	return Place{Volume: d.Source, Path: below, Shared: d.Mount.Shared || d.export() != ""}
+}
+
+// Contents says whether places have files. A place has no entry if that is unknown.
+type Contents map[Place]bool
+
+// HasFiles says whether a place has files, from the nodes' answers or else from the state.
+func (c Contents) HasFiles(snap *api.Snapshot, p Place) (has, known bool) {
+	if has, known := c[p]; known {
+		return has, true
+	}
+	if p == (Place{}) {
+		return false, true
+	}
+	if p.Volume == "" || p.Shared || p.DependsOnNode() {
+		return false, false
+	}
+	return false, !slices.ContainsFunc(api.Sorted(snap.Nodes), p.MayBeOn)
+}
+
+// DependsOnNode reports whether the place still has placeholders.
+func (p Place) DependsOnNode() bool { return strings.Contains(p.String(), "{{") }
+
+// MayBeOn returns false for a volume that a node does not have.
+func (p Place) MayBeOn(n *api.Node) bool {
+	return p.Volume == "" || p.Shared || n.Info.HasVolume(p.Volume) || slices.Contains(n.Info.SharedVolumes, p.Volume)
+}

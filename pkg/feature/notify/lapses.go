@@ -1,0 +1,26 @@
+package notify
+
+import (
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/feature/notify/news"
+)
+
+// tellLapses queues a message about the protection that a plan ends. The message and the change are one Raft entry, so
+// a new leader still sends it. Records that this version cannot read stop no change, and are problems of their own.
+func tellLapses(p *change.Plan) error {
+	if len(p.Lapses()) == 0 {
+		return nil
+	}
+	targets, _ := listeners(p.After())
+	for _, name := range api.SortedKeys(targets) {
+		m := news.NewLapses(p.Lapses(), p.By())
+		m.ID, m.Time = p.NewID(), p.Now().UTC().Truncate(time.Second)
+		if queued, err := changeQueue(p.After(), name, func(q *queue) { q.push(&m) }); err == nil {
+			p.Add(queued...)
+		}
+	}
+	return nil
+}
