@@ -250,7 +250,7 @@ var rules = map[string]rule{
 	// The move from a Docker Swarm.
 	"cmd/orch/internal/migrate": {ours: append(commandLine("building", "cli", "converge", "migrate/planner", "retry", "stackfiles", "templates"), "pkg/api", "pkg/docker/images", "pkg/doctor", "pkg/plain", "pkg/rpc"),
 		outside: []string{"github.com/spf13", "github.com/moby/moby", "github.com/containerd/errdefs", "github.com/gofrs/flock"}},
-	"cmd/orch/internal/migrate/planner": {pure: true, ours: append(commandLine(), "pkg/api", "pkg/change", "pkg/compose", "pkg/overview"), outside: []string{"github.com/moby/moby/api", "github.com/compose-spec/compose-go/v2", "go.yaml.in/yaml"}},
+	"cmd/orch/internal/migrate/planner": {pure: true, ours: append(commandLine(), "pkg/api", "pkg/change", "pkg/compose", "pkg/overview", "pkg/plain"), outside: []string{"github.com/moby/moby/api", "github.com/compose-spec/compose-go/v2", "go.yaml.in/yaml"}},
 }
 
 // loop returns the packages that a loop may import: api, all planners, and more.
