@@ -179,7 +179,7 @@ func (o override) mirror(v *stackVolume) (lines yamlLines) {
 	case spec.SelfFlush:
 		lines.comment("A failover loses about a second of the writes that were not flushed.")
 	default:
-		lines.comment("A failover loses nothing. Each write waits for both disks, so many small files are slow: unpacking WordPress takes about 40 s. " +
+		lines.comment("A failover loses nothing. Each write waits for both disks, so many small files are slow: unpacking WordPress takes 40 s or more. " +
 			"With flush: self it takes about 1 s, but a failover loses about a second of the writes that were not flushed.")
 		return append(lines, "flush: always")
 	}

@@ -96,7 +96,7 @@ func TestOverrideOffersTheFasterFlush(t *testing.T) {
 	c.deploy(wordPress)
 	text := c.override(risk.MirrorOffer{Size: 2 << 30})
 	prose := strings.Join(strings.Fields(strings.ReplaceAll(text, "#", "")), " ")
-	for _, want := range []string{"unpacking WordPress takes about 40 s", "With flush: self it takes about 1 s, but a failover loses"} {
+	for _, want := range []string{"unpacking WordPress takes 40 s or more", "With flush: self it takes about 1 s, but a failover loses"} {
 		if !strings.Contains(prose, want) {
 			t.Errorf("the file lacks %q:\n%s", want, text)
 		}
