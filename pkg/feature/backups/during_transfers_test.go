@@ -250,7 +250,7 @@ func TestRefusalAfterAnInterruptedInstallation(t *testing.T) {
 	c.backUp("shop_data")
 	restore := c.until(api.TransferInstalling, api.TransferRequest{Kind: api.TransferRestore, Volumes: []string{"shop_data", "shop_files"}})
 	c.step(restore, errors.New("node n1 is not available"))
-	c.step(restore, &nodeError{"n1", api.Errorf(api.CodeConflict, "container viewer on node n1 uses volume shop_files; stop the container first")})
+	c.step(restore, &nodeError{hostname: "n1", err: api.Errorf(api.CodeConflict, "container viewer on node n1 uses volume shop_files; stop the container first")})
 	c.runs()
 }
 

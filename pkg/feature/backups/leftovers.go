@@ -2,6 +2,7 @@ package backups
 
 import (
 	"maps"
+	"strings"
 	"sync"
 	"time"
 
@@ -43,8 +44,8 @@ func (l *leftovers) release(owner string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for id, test := range l.tests {
-		if test.owner == owner {
-			l.tests[id] = leftover{owner, time.Now()}
+		if strings.HasPrefix(test.owner, owner) { // a repeated test has a longer owner
+			l.tests[id] = leftover{test.owner, time.Now()}
 		}
 	}
 }

@@ -61,7 +61,7 @@ func TestRefusedRestoreLeavesNoEmptyVolume(t *testing.T) {
 	restore := c.until(api.TransferInstalling, request(api.TransferRestore, ""))
 	c.primarySays(api.MirrorUnfold, volume.Proposal{Kind: volume.End, Why: "its copy is missing"})
 	c.wipe("n1")
-	c.step(restore, &nodeError{"n1", api.Errorf(api.CodeConflict, "a container uses the scratch volume")})
+	c.step(restore, &nodeError{hostname: "n1", err: api.Errorf(api.CodeConflict, "a container uses the scratch volume")})
 	c.runs()
 }
 

@@ -60,7 +60,7 @@ func checkMirrorStep(snap *api.Snapshot, t *api.Transfer, v api.TransferVolume, 
 	fault := m.Faults[t.To]
 	isRecent := fault.At.After(t.Started) && fault.At.After(t.Stopped)
 	if isRecent && fault.Why != volume.KeepsWholeCopy { // after that refusal, the node accepts
-		return &nodeError{t.ToName, api.Errorf(api.CodeConflict, "mirror %s: %s", v.Name, fault.Why)}
+		return &nodeError{hostname: t.ToName, err: api.Errorf(api.CodeConflict, "mirror %s: %s", v.Name, fault.Why)}
 	}
 	hasNoSource := volume.HasFailed(m, m.Primary.Node) && !volume.HasSpare(snap, m)
 	if !volume.CanSwitch(snap, m) || v.Mirrored && hasNoSource {

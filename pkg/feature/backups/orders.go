@@ -59,6 +59,9 @@ func (s *server) attend(ctx context.Context, node api.NodeID, id string, call fu
 			}
 		}
 	})
+	if failed, is := errors.AsType[*nodeError](err); is {
+		failed.unanswered = !errors.As(err, new(*api.Error)) && !errors.Is(err, rpc.ErrUnknownProcedure)
+	}
 	if n := s.Replica.Snapshot().Nodes[node]; id != "" && n != nil && errors.As(context.Cause(ctx), new(obsolete)) {
 		s.endOrders(context.WithoutCancel(ctx), id, n)
 	}

@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -47,7 +48,8 @@ type status struct {
 // attempts is the outcome of recurring work.
 type attempts struct {
 	Succeeded time.Time `json:"succeeded,omitzero"`
-	// Failures counts the attempts since then. Failed and Error are of the last one.
+	// Failures counts the failed attempts since then, and Error is of the last one. Failed is the time of the last
+	// attempt that has failed or was interrupted.
 	Failures int       `json:"failures,omitempty"`
 	Failed   time.Time `json:"failed,omitzero"`
 	Error    string    `json:"error,omitempty"`
@@ -61,13 +63,14 @@ func (a attempts) after(at time.Time, err error) attempts {
 	return attempts{Succeeded: a.Succeeded, Failures: a.Failures + 1, Failed: at, Error: err.Error()}
 }
 
-// last returns the time of the last attempt.
-func (a attempts) last() time.Time {
-	if a.Failures > 0 {
-		return a.Failed
-	}
-	return a.Succeeded
+// interrupted returns the outcome after an attempt without a result. The attempt is repeated, and is no failure.
+func (a attempts) interrupted(at time.Time) attempts {
+	a.Failed = at
+	return a
 }
+
+// last returns the time of the last attempt.
+func (a attempts) last() time.Time { return cmp.Or(a.Failed, a.Succeeded) }
 
 // The pause after a failure doubles from firstRetry to lastRetry.
 const (

@@ -79,7 +79,7 @@ func (s *server) startDue(ctx context.Context, snap *api.Snapshot, inherited map
 				}
 			})
 		}
-		if every := one.policy.Verify; every > 0 && one.Last != nil && one.state == api.CopyCurrent && one.Verify.due(one.key(), every, now) {
+		if c.testDue(&one, now) {
 			s.background(ctx, jobs, []claim{{claimVerify, one.key()}, {claimTest, string(one.node)}}, func(ctx context.Context) {
 				if again, _ := statusRecords.Get(s.Replica.Snapshot(), one.key()); again != nil && again.Verify == one.Verify {
 					_ = s.verify(ctx, one.testOwner(), one.Last, func(*api.Progress) error { return nil })
@@ -142,6 +142,19 @@ func (c *catalog) backedUpWith(one *volumeCopy) []*volumeCopy {
 func (c *catalog) backupDue(one *copyStatus, group []*volumeCopy, now time.Time) bool {
 	times, _ := timetableOf(&one.policy.BackupPolicy) // checkPolicies has refused a wrong one
 	return !one.idle && times.due(group[0].key(), one.Backup, now) && c.obstacle(group, now) == ""
+}
+
+// testDue reports whether a scheduled test restore of a copy should start now.
+func (c *catalog) testDue(one *copyStatus, now time.Time) bool {
+	every := one.policy.Verify
+	if every == 0 || one.Last == nil {
+		return false
+	}
+	if one.state != api.CopyCurrent || !one.Verify.due(one.key(), every, now) {
+		return false
+	}
+	_, err := c.nodeForTest(one.Last, now)
+	return !isInterruption(err)
 }
 
 // obstacle says why the scheduled backup of a group has to wait; "" if it can start.

@@ -122,10 +122,10 @@ func (s *server) finishLoad(ctx context.Context, st staging, report func(*api.Pr
 	if err := s.removeLoader(ctx, st, planShutdown); err != nil {
 		return err
 	}
-	err := s.onNode(ctx, st.node, func(ctx context.Context, n *api.Node) error {
-		sizes, err := rpc.Do(ctx, s.Peers.Node(n), api.CallVolumeSizes, &api.VolumeNames{Names: []string{st.scratch}})
+	err := s.attend(ctx, st.node, "", func(ctx context.Context, c *rpc.Client) error {
+		sizes, err := rpc.Do(ctx, c, api.CallVolumeSizes, &api.VolumeNames{Names: []string{st.scratch}})
 		if err == nil && len(sizes.Empty) > 0 {
-			return fmt.Errorf("the dump was loaded, but the database has written nothing to the volume %s: "+
+			return api.Errorf(api.CodeConflict, "the dump was loaded, but the database has written nothing to the volume %s: "+
 				"mount the volume at the database's data directory, deploy, and try again", st.volume)
 		}
 		return err

@@ -72,6 +72,9 @@ func (a attempts) due(name string, every time.Duration, now time.Time) bool {
 	if a.Failures > 0 {
 		return a.mayRetry(now) || now.Sub(a.Failed) >= every
 	}
+	if !a.Failed.IsZero() { // the last attempt was interrupted
+		return now.Sub(a.Failed).Abs() >= firstRetry
+	}
 	h := fnv.New64a()
 	h.Write([]byte(name))
 	shift := time.Duration(h.Sum64() % uint64(every))

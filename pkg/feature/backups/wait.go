@@ -62,13 +62,15 @@ func (s *server) onNode(ctx context.Context, id api.NodeID, call func(context.Co
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	}
-	return &nodeError{n.Hostname, err}
+	return &nodeError{hostname: n.Hostname, err: err}
 }
 
 // nodeError is the failure of a call to a node.
 type nodeError struct {
 	hostname string
 	err      error
+	// unanswered is set if the connection has failed, so that the node has given no result.
+	unanswered bool
 }
 
 func (e *nodeError) Error() string { return "on node " + e.hostname + ": " + e.err.Error() }

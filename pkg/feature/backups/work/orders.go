@@ -21,6 +21,9 @@ const (
 // ErrNoOrder means that a node has no order with some ID.
 var ErrNoOrder = api.Errorf(api.CodeNotFound, "the node has no such order")
 
+// ErrCanceled ends an order whose daemon stops, or that a manager has ended.
+var ErrCanceled = errors.New("the work was canceled")
+
 // Order describes work that outlives the call that has asked for it, so that the next leader can follow it.
 type Order struct {
 	// ID is the same under each leader. Work without an ID ends with its call.
@@ -105,7 +108,7 @@ func (all *orders) start(ctx context.Context, what Order, job Job) *order {
 			return nil
 		})
 		if ctx.Err() != nil {
-			o.err = errors.New("the work was canceled")
+			o.err = ErrCanceled
 		}
 	}()
 	return o
