@@ -93,6 +93,8 @@ type NodeFacts struct {
 	HostNames []HostNameFacts `json:"hostNames,omitempty"`
 	// HasStores is added in the same way: the cluster has a store for backups.
 	HasStores bool `json:"hasStores,omitempty"`
+	// BackupWarnings are added in the same way. Each names a volume, and what its last backup could not save exactly.
+	BackupWarnings []string `json:"backupWarnings,omitempty"`
 	// Users are added in the same way, if the end of their access is known.
 	Users []AccessFacts `json:"users,omitempty"`
 }

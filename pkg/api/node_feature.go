@@ -56,6 +56,8 @@ const (
 	FeaturePathTests NodeFeature = "path-tests"
 	// FeatureHaltHints: the node hears by gossip that a task stops with its machine, before that task has ended.
 	FeatureHaltHints NodeFeature = "halt-hints"
+	// FeatureEmptyBackups is VolumeBackup.VolumeEmpty and Warning in the records of backups.
+	FeatureEmptyBackups NodeFeature = "empty-backups"
 )
 
 // featureNames has the features of this version, with their names in messages.
@@ -89,6 +91,7 @@ var featureNames = map[NodeFeature]string{
 	FeatureClientWait:    "clients that wait for the next task",
 	FeaturePathTests:     "the newer tests of paths",
 	FeatureHaltHints:     "a network for the tasks of a shutdown",
+	FeatureEmptyBackups:  "records of empty backups",
 }
 
 // WithFeatures returns the info with the features of this version. It also sets the fields that

@@ -45,6 +45,7 @@ const (
 	ProblemTransferStuck   ProblemCode = "transfer-stuck"
 	ProblemBackupFailed    ProblemCode = "backup-failed"
 	ProblemBackupOverdue   ProblemCode = "backup-overdue"
+	ProblemBackupEmpty     ProblemCode = "backup-empty"
 	ProblemVerifyFailed    ProblemCode = "verify-failed"
 	ProblemStateNotSaved   ProblemCode = "state-not-saved"
 	ProblemNotPruned       ProblemCode = "store-not-pruned"

@@ -46,6 +46,10 @@ type VolumeEntry struct {
 	Problem    string        `json:"problem,omitempty"`  // with its backups, or a transfer that has just failed
 	Transfer   string        `json:"transfer,omitempty"` // describes a restore or move in progress
 	Mirror     string        `json:"mirror,omitempty"`   // describes the copy's part in a mirror
+
+	// BackupEmpty is set if the last backup has neither files nor a dump. BackupWarning is that backup's warning.
+	BackupEmpty   bool   `json:"backupEmpty,omitempty"`
+	BackupWarning string `json:"backupWarning,omitempty"`
 }
 
 // VolumeRequest names a volume.
@@ -92,7 +96,26 @@ type VolumeBackup struct {
 	DumpedBy string `json:"dumpedBy,omitempty"`
 	// Discarded: an admin has deleted the backup, but the store still has its data.
 	Discarded bool `json:"discarded,omitempty"`
+
+	// Backups of versions before 0.6 lack the following fields.
+
+	// VolumeEmpty: the volume had no files. A dump then has data that the database keeps elsewhere. See HadNoFiles.
+	VolumeEmpty bool `json:"volumeEmpty,omitempty"`
+	// Warning says what the backup could not save exactly.
+	Warning string `json:"warning,omitempty"`
+	// LastWithFiles is set only in lists. The backup does not expire, because the later ones have no files.
+	LastWithFiles bool `json:"lastWithFiles,omitempty"`
 }
+
+// HadNoFiles reports whether the volume had no files at the time of the backup. An older version has recorded only the
+// size, which may be unknown for an imported backup.
+func (b *VolumeBackup) HadNoFiles() bool {
+	hasSizeOfFiles := b.Dump == "" && !b.Imported
+	return b.VolumeEmpty || (hasSizeOfFiles && b.Bytes == 0)
+}
+
+// IsEmpty reports whether the backup has neither files nor a dump.
+func (b *VolumeBackup) IsEmpty() bool { return b.Dump == "" && b.HadNoFiles() }
 
 // ExpireRequest shortens the life of a volume's backups.
 type ExpireRequest struct {

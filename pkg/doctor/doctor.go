@@ -176,6 +176,20 @@ func Evaluate(answers *api.Answers[api.NodeFacts]) []Finding {
 	}
 	add(Cluster, "host names", seeHostName, hostNames(hosts)...)
 	add(Cluster, "users", seeAccess, accessFiles(users)...)
+	add(Cluster, "backups", seeBackup, backupWarnings(answers)...)
+	return findings
+}
+
+// backupWarnings reports what the last backups could not save exactly.
+func backupWarnings(answers *api.Answers[api.NodeFacts]) (findings []Finding) {
+	for _, a := range answers.Nodes {
+		if a.Answer == nil {
+			continue
+		}
+		for _, warning := range a.Answer.BackupWarnings {
+			findings = append(findings, bad(Warn, "do what the warning says; it ends with the next backup", "%s", warning))
+		}
+	}
 	return findings
 }
 

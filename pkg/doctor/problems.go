@@ -37,7 +37,7 @@ var sections = map[api.ProblemCode]string{
 	api.ProblemRebootUnfinished: seeReboot, api.ProblemNetworkFailed: seePlan, api.ProblemRoute: seeErrors,
 
 	api.ProblemBackupFailed: seeBackup, api.ProblemBackupOverdue: seeBackup, api.ProblemVerifyFailed: seeBackup,
-	api.ProblemStateNotSaved: seeBackup, api.ProblemNotPruned: seeBackup,
+	api.ProblemStateNotSaved: seeBackup, api.ProblemNotPruned: seeBackup, api.ProblemBackupEmpty: seeBackup,
 
 	api.ProblemMirrorDown: seeMirror, api.ProblemMirrorSingle: seeMirror, api.ProblemMirrorDiffered: seeMirror,
 	api.ProblemMirrorNoImage: seeMirror, api.ProblemVolumeFilling: seeMirror,

@@ -32,6 +32,8 @@ type Tags struct {
 	// Generation and Keep are unset if a version before 0.4 has made the snapshot.
 	Generation api.Generation
 	Keep       time.Duration // of the volume's policy
+	// Empty: the volume had no files. It is unset if a version before 0.6 has made the snapshot.
+	Empty bool
 }
 
 func (t Tags) list() []string {
@@ -52,6 +54,7 @@ func (t Tags) list() []string {
 	add("dump="+string(t.Dump), t.Dump != "")
 	add(fmt.Sprintf("generation=%d.%d", t.Generation.Origin, t.Generation.Number), t.Generation.Number != 0)
 	add("keep="+api.FormatPeriod(t.Keep), t.Keep != 0)
+	add("empty", t.Empty)
 	return tags
 }
 
@@ -71,6 +74,8 @@ func parseTags(tags []string) Tags {
 			_, _ = fmt.Sscanf(value, "%d.%d", &t.Generation.Origin, &t.Generation.Number)
 		case "keep":
 			t.Keep, _ = api.ParsePeriod(value)
+		case "empty":
+			t.Empty = true
 		case "set":
 			t.Set = value
 		case "dump":

@@ -48,6 +48,18 @@ func accepts(svc *api.Service, key api.RiskKey) bool {
 	return false
 }
 
+// AcceptsEmptyBackups reports whether a service has accepted api.RiskNoBackup for this very volume. An acceptance for
+// a whole service or stack is about its volumes without a policy, and must not hide an empty database.
+func AcceptsEmptyBackups(svc *api.Service, volume string) bool {
+	for entry := range strings.SplitSeq(svc.Spec.Labels[api.AcceptRisksLabel], ",") {
+		kind, source, _ := strings.Cut(strings.TrimSpace(entry), ":")
+		if api.RiskKind(kind) == api.RiskNoBackup && isNameOf(source, volume) {
+			return true
+		}
+	}
+	return false
+}
+
 var placeholder = regexp.MustCompile(`{{.*?}}`)
 
 // isNameOf reports whether a mount's source, which may have placeholders, stands for a volume.

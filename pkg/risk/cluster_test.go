@@ -101,7 +101,14 @@ func (c *cluster) editNode(id api.NodeID, edit func(*api.Node)) {
 
 // backUp records a backup of blog_db.
 func (c *cluster) backUp(age time.Duration) {
-	b := &api.VolumeBackup{ID: "b", Volume: "blog_db", Store: "offsite", Slot: 1, At: c.Now.Add(-age)}
+	b := &api.VolumeBackup{ID: "b", Volume: "blog_db", Store: "offsite", Slot: 1, At: c.Now.Add(-age), Bytes: 100}
+	b.Generation = volume.Read(c.Snapshot).Get(b.Volume).Current(1).Generation
+	c.commit(volume.BackupRecords.Put(c.Snapshot, b.ID, b))
+}
+
+// backUpNothing records an empty backup of blog_db.
+func (c *cluster) backUpNothing() {
+	b := &api.VolumeBackup{ID: "e", Volume: "blog_db", Store: "offsite", Slot: 1, At: c.Now, VolumeEmpty: true}
 	b.Generation = volume.Read(c.Snapshot).Get(b.Volume).Current(1).Generation
 	c.commit(volume.BackupRecords.Put(c.Snapshot, b.ID, b))
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
@@ -140,16 +139,18 @@ func (d lostData) lostCopy(svc *api.Service, c *volume.Copy, staysDown bool) *ap
 		gone, restored = "is down, and its data is gone", "is down until a restore"
 	}
 	var then string
-	at, store := lastBackup(d.Snapshot, d.records, c)
+	b := d.records.BackupOf(c)
 	switch {
-	case store == "":
+	case b == nil:
 		then = fmt.Sprintf("%s: no backup of %s", gone, c.Volume)
-	case slices.ContainsFunc(d.Stores, func(s Store) bool { return s.Name == store && s.Node == d.node.ID }):
+	case slices.ContainsFunc(d.Stores, func(s Store) bool { return s.Name == b.Store && s.Node == d.node.ID }):
 		then = fmt.Sprintf("%s: the backups of %s are on the same machine", gone, c.Volume)
+	case b.IsEmpty(), b.HadNoFiles() && !b.At.Equal(c.Base): // a restored dump has filled the volume
+		then = restored + ", but " + withoutFiles(d.Input, b)
 	default:
-		then = fmt.Sprintf("%s, which loses the last %s of %s", restored, overview.Duration(d.Now.Sub(at)), c.Volume)
+		then = fmt.Sprintf("%s, which loses the last %s of %s", restored, overview.Duration(d.Now.Sub(b.At)), c.Volume)
 	}
-	r := riskOf(svc, api.RiskDataLoss, then, d.plainVolumeFix(svc, store != ""))
+	r := riskOf(svc, api.RiskDataLoss, then, d.plainVolumeFix(svc, b != nil))
 	r.StaysDown = staysDown
 	if m := d.records.Mirror(c.Volume); m != nil {
 		r.Fix, r.Passing = d.mirrorFix(m)
@@ -157,16 +158,16 @@ func (d lostData) lostCopy(svc *api.Service, c *volume.Copy, staysDown bool) *ap
 	return r
 }
 
-// lastBackup returns the time and the store of a copy's newest backup. The store is "" if there is none.
-func lastBackup(snap *api.Snapshot, records *volume.Records, c *volume.Copy) (at time.Time, store string) {
-	at = records.LastBackup(c)
-	all, _ := volume.Backups(snap) // the backups report an unreadable record
-	for _, b := range all[c.Volume] {
-		if b.At.Equal(at) && !b.Discarded {
-			store = b.Store
-		}
+// withoutFiles describes a last backup whose volume had no files.
+func withoutFiles(in Input, b *api.VolumeBackup) string {
+	text := "the last backup of " + b.Volume + " is empty"
+	if b.Dump != "" {
+		text = b.Volume + " is empty, so its dump cannot be restored until the volume is mounted at the data directory"
 	}
-	return at, store
+	if earlier := volume.LastWithFiles(in.Snapshot, b); earlier != nil {
+		text += "; the last backup with files is " + overview.Duration(in.Now.Sub(earlier.At)) + " old"
+	}
+	return text
 }
 
 // mirrorFix says how a mirror gets a second current copy, and whether that only takes time.

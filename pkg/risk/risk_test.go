@@ -44,6 +44,9 @@ func TestForecast(t *testing.T) {
 			"n1 | data-loss | blog_db is down until a restore, which loses the last 1h of blog_db | `orch node promote n2 n3`, then `orch risks blog --compose`",
 			"n1 | no-leader | the cluster has no leader, and replaces no task | `orch node promote n2 n3`",
 		}},
+		"an empty backup": {file: plainDB, then: func(c *cluster) { c.backUp(5 * time.Hour); c.backUpNothing() }, want: []string{
+			"n1 | data-loss | blog_db is down until a restore, but the last backup of blog_db is empty; the last backup with files is 5h old | `orch risks blog --compose`",
+		}},
 		"a store beside the data": {file: plainDB, then: func(c *cluster) { c.backUp(time.Hour); c.Stores[0].Node = "n1" }, want: []string{
 			"n1 | data-loss | blog_db is down, and its data is gone: the backups of blog_db are on the same machine | `orch risks blog --compose`",
 			"n1 | store-loss | the backups in the store offsite are gone | a store outside the cluster",

@@ -58,12 +58,16 @@ func missingBackups(in Input) (risks []api.Risk) {
 			if !m.Current || v.Current(1) == nil {
 				continue
 			}
-			if _, store := lastBackup(in.Snapshot, records, v.Current(1)); store != "" {
+			last := records.BackupOf(v.Current(1))
+			if last != nil && !last.IsEmpty() {
 				continue
 			}
 			r := riskOf(svc, api.RiskNoBackup, "loses its data: no backup of "+m.Volume, overrideFix(svc))
 			r.Volume, r.IfLost = m.Volume, m.Primary.Hostname+" and "+m.Second.Hostname
-			if v.Policy != nil {
+			if last != nil {
+				r.Then = "loses its data: " + withoutFiles(in, last)
+				r.Fix = "if it should have files, check the path at which it is mounted"
+			} else if v.Policy != nil {
 				r.Fix, r.Passing = "wait for the first one, or `orch volume backup "+m.Volume+"`", true
 			}
 			risks = append(risks, *r)

@@ -10,6 +10,7 @@
 //	vanished.go    copies whose data has gone, and caches; retired.go finds the files of former mirrors
 //	relocate.go    restores and moves; forget.go and departure.go give copies up
 //	policy.go      the one policy of a volume; retention.go says when its backups expire
+//	no_files.go    the last backup with files of a volume that has none now
 //	mirror.go      the record of a mirrored volume; mirror_phase.go says what each of its phases allows
 //	               mirror_proposal.go has the changes that nodes ask for, and mirror_doubt.go those after a recovery
 //	rules.go       what no commit may make worse

@@ -62,7 +62,11 @@ func (k disk) take(ctx context.Context, req *api.TakeRequest, send func(*api.Bac
 	if err != nil {
 		return withCode(err)
 	}
-	return send(&api.BackupProgress{Backups: made})
+	result := &api.BackupProgress{Backups: made}
+	if k.data.loss != "" {
+		result.Warnings = []string{"volume " + made[0].Volume + ": " + k.data.loss}
+	}
+	return send(result)
 }
 
 func (k disk) takeAll(ctx context.Context, req *api.TakeRequest) (made []api.VolumeBackup, _ error) {
@@ -74,7 +78,7 @@ func (k disk) takeAll(ctx context.Context, req *api.TakeRequest) (made []api.Vol
 			return nil, err
 		}
 		sn := &snapshot{Snapshot: restic.Snapshot{Host: k.name, Tags: restic.Tags{
-			Orch: true, Cluster: req.Cluster, Volume: v.Name, Slot: v.Slot, Set: req.Set, Generation: v.Generation, Keep: v.Keep,
+			Orch: true, Cluster: req.Cluster, Volume: v.Name, Slot: v.Slot, Set: req.Set, Generation: v.Generation, Keep: v.Keep, Empty: k.data.noFiles,
 		}}}
 		if all = append(all, sn); v.Dump != nil {
 			continue
@@ -97,7 +101,11 @@ func (k disk) takeAll(ctx context.Context, req *api.TakeRequest) (made []api.Vol
 		if err := k.store(v.Store).save(ctx, sn); err != nil {
 			return nil, err
 		}
-		made = append(made, api.VolumeBackup{ID: sn.ID, Volume: v.Name, At: sn.Time, Bytes: sn.rows.bytes()})
+		b := api.VolumeBackup{ID: sn.ID, Volume: v.Name, At: sn.Time, VolumeEmpty: sn.Tags.Empty}
+		if !b.VolumeEmpty || v.Dump != nil {
+			b.Bytes = max(sn.rows.bytes(), 1)
+		}
+		made = append(made, b)
 	}
 	return made, nil
 }

@@ -15,6 +15,10 @@ type data struct {
 	rows      int
 	inodes    uint64
 	fullDisks map[*machine]bool
+	// noFiles is set while backups find no files. Otherwise a task writes files also before its first row.
+	noFiles bool
+	// loss is what the nodes say about the files of each backup; "": nothing.
+	loss      string
 	copiesEnd time.Time         // no copy between machines ends earlier, as if the volumes were large
 	permits   map[string]permit // by token
 

@@ -148,6 +148,36 @@ var dataDrills = []drill{
 			d.remedy(p)
 		})
 	}},
+	{code: api.ProblemBackupEmpty, name: "restore the last files", run: func(d drilling) {
+		d.openBank(hourly)
+		d.data.noFiles = true
+		d.mustSay(d.must("volume backup bank_data"), "is empty")
+		d.data.noFiles = false
+		for _, command := range []string{"volume verify bank_data", "volume ls", "volume backups bank_data", "volume restore bank_data --plan", "risks"} {
+			d.mustSay(d.orch("%s", command), "empty")
+		}
+		d.followCommand("orch volume restore")
+		d.expectRunning("bank_db", "db:1")
+	}},
+	{code: api.ProblemBackupEmpty, name: "accept it", run: func(d drilling) {
+		const file = `services: {db: {image: 'db:1', volumes: ['data:/var/lib/postgresql/data']}}
+volumes: {data: {x-orch: {backup: {to: offsite}}}}`
+		d.createStore("offsite")
+		d.data.noFiles = true
+		d.mustSucceed(d.deployText(file))
+		d.follow("accept_risks: [no-backup]", func(overview.Problem) {
+			d.mustSucceed(d.deployText(strings.Replace(file, "{backup:", "{accept_risks: [no-backup], backup:", 1)))
+		})
+		d.data.noFiles = false
+	}},
+	{name: "a scheduled backup has a warning", run: func(d drilling) {
+		d.data.loss = "restic changes a name"
+		d.openBank(hourly)
+		d.data.loss = ""
+		for _, command := range []string{"volume verify bank_data", "volume ls", "volume backups bank_data", "volume restore bank_data --plan", "doctor"} {
+			d.mustSay(d.orch("%s", command), "restic changes a name")
+		}
+	}},
 	{code: api.ProblemVerifyFailed, name: "make room", run: func(d drilling) {
 		d.openBank(backupPolicy{to: "offsite", every: "1h", verify: "1d"})
 		d.data.fullDisks[d.node(2)] = true

@@ -26,6 +26,7 @@ func (c *catalog) wayOn(one *volumeCopy, now time.Time) (why, do string) {
 		why += ", and it has no backup"
 	} else {
 		why += fmt.Sprintf("; its last backup is %s old (%s)", age(last, now), dateOf(last))
+		why += c.emptinessOf(last)
 	}
 	group := c.together(one)
 	w := c.bestWay(one, group, last)
@@ -153,7 +154,7 @@ func (c *catalog) awaitedData(name string) (why, do string) {
 		return why, "bring the machine with the data back, or " + deployLoader + ". Otherwise, " + forget
 	}
 	if last != nil && len(c.where(name, (*volumeCopy).current)) <= 1 {
-		return why, fmt.Sprintf("bring the machine with the data back, or go on from the backup of %s: `orch volume restore %s`. Otherwise, %s", dateOf(last), name, forget)
+		return why, fmt.Sprintf("bring the machine with the data back, or go on from the %s of %s: `orch volume restore %s`. Otherwise, %s", nounOf(last), dateOf(last), name, forget)
 	}
 	return why, "bring the machine with the data back. Otherwise, " + forget
 }

@@ -34,6 +34,7 @@ type cluster struct {
 	ids      int
 	fenced   bool
 	slow     bool     // the nodes start no task
+	noFiles  bool     // the nodes find no files in the volumes that they back up
 	warnings []string // of the last edit
 }
 
@@ -291,7 +292,13 @@ func (c *cluster) backUpNow(name string) {
 		var made []api.VolumeBackup
 		for _, v := range req.Volumes {
 			c.ids++
-			made = append(made, api.VolumeBackup{ID: fmt.Sprintf("%s%060d", c.now.Format("1504"), c.ids), Volume: v.Name, At: c.now})
+			made = append(made, api.VolumeBackup{ID: fmt.Sprintf("%s%060d", c.now.Format("1504"), c.ids), Volume: v.Name, At: c.now, Bytes: 100})
+			if b := &made[len(made)-1]; c.noFiles {
+				b.VolumeEmpty = true
+				if v.Dump == nil {
+					b.Bytes = 0
+				}
+			}
 		}
 		if made, err = asOrdered(req, made, one.hostname, c.now); err != nil {
 			c.t.Fatal(err)

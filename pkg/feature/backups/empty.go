@@ -39,6 +39,9 @@ func checkEmptyStarts(p *change.Plan) error {
 			continue
 		}
 		last := c.lastBackup(&volumeCopy{volume: name})
+		if last != nil && last.IsEmpty() {
+			last = volume.LastWithFiles(c.snap, last)
+		}
 		if last == nil {
 			c.warnAbandoned(p, name)
 			continue
@@ -102,11 +105,19 @@ func (c *catalog) planRecord(b *api.VolumeBackup, of *volumeCopy) ([]api.Change,
 	b.Cluster = c.snap.Cluster.ID
 	c.records.Get(b.Volume).SetLife(b, previous)
 	volume.AllowForClock(b, previous, later)
-	changes, err := backupRecords.Put(c.snap, b.ID, b)
-	if err != nil || previous == nil || previous.Pinned || previous.Generation.Origin == b.Generation.Origin {
+	stored := *b
+	if !recordsEmptiness(c.snap) {
+		stored.VolumeEmpty, stored.Warning = false, ""
+	}
+	changes, err := backupRecords.Put(c.snap, b.ID, &stored)
+	if err != nil || previous == nil || previous.Pinned {
 		return changes, err
 	}
-	pinned, err := planPin(c.snap, previous, of.content().Restored)
+	hasOtherOrigin := previous.Generation.Origin != b.Generation.Origin
+	if !hasOtherOrigin && !c.hasLeftDatabase(previous, b, of) {
+		return changes, nil
+	}
+	pinned, err := planPin(c.snap, previous, hasOtherOrigin && of.content().Restored)
 	return append(changes, pinned...), err
 }
 

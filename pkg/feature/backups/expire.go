@@ -82,14 +82,15 @@ func (c *catalog) planShortening(req *api.ExpireRequest, now time.Time) (*shorte
 }
 
 // shorten returns the backups that a decision changes, in their new form and oldest first. A keep leaves out the
-// pinned backups, and deletes no copy's newest one.
+// pinned backups and the last ones with files, and deletes no copy's newest one.
 func (c *catalog) shorten(name string, d *shortening) (edited []*api.VolumeBackup) {
 	v, p := c.records.Get(name), c.policies[name]
+	lastWithFiles := c.lastWithFiles(name)
 	for _, series := range volume.Series(c.backups[name], d.Until) {
 		var previous, staying *api.VolumeBackup
 		for i, age := range v.Ages(series) {
 			b, next := series[i], *series[i]
-			if d.Keep > 0 && !b.Pinned {
+			if d.Keep > 0 && !b.Pinned && !slices.Contains(lastWithFiles, b) {
 				next.Keep, next.Thinned = min(b.Keep, d.Keep), cmp.Or(b.Thinned, volume.Thinned(p.Thin, d.Keep, b, previous))
 				next.Discarded = age > min(cmp.Or(next.Thinned, d.Keep), d.Keep)
 			}
@@ -138,6 +139,11 @@ func (c *catalog) describeShortening(backups, edited []*api.VolumeBackup, d *sho
 	res.Left = len(backups) - res.Deleted
 	if exempt > 0 {
 		res.Warnings = append(res.Warnings, fmt.Sprintf("the backups that are imported, or from before a restore or an empty start, stay (%d): see --imported and --backup", exempt))
+	}
+	for _, b := range c.lastWithFiles(name) {
+		if d.Keep > 0 && next[b.ID] == nil {
+			res.Warnings = append(res.Warnings, fmt.Sprintf("backup %.12s stays, because the later ones have no files: see --backup", b.ID))
+		}
 	}
 	res.Warnings = append(res.Warnings, c.failingStores(edited)...)
 	if keep := c.policies[name].Keep; d.Keep > 0 && d.Keep < keep {

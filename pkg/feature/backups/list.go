@@ -93,10 +93,15 @@ func (c *catalog) entry(one *volumeCopy, last *api.Transfer) api.VolumeEntry {
 	if p, has := c.policies[one.volume]; has {
 		e.Policy = &p.BackupPolicy
 	}
+	var b *api.VolumeBackup
 	if one.record != nil && one.state != api.CopyLost && volume.Recorded(c.snap) {
 		e.LastBackup = c.records.LastBackup(one.record)
-	} else if b := c.lastBackup(one); b != nil { // that a restore would take
+		b = c.records.BackupOf(one.record)
+	} else if b = c.lastBackup(one); b != nil { // that a restore would take
 		e.LastBackup = b.At
+	}
+	if b != nil {
+		e.BackupEmpty, e.BackupWarning = b.IsEmpty(), b.Warning
 	}
 	switch t := c.records.Transfer(one.volume); {
 	case t != nil:
@@ -123,15 +128,21 @@ func lastTransfer(all map[string]*api.Transfer, name string) (last *api.Transfer
 
 // listBackups answers `orch volume backups`.
 func (s *server) listBackups(_ context.Context, req *api.VolumeRequest) (*api.VolumeBackups, error) {
-	c := newCatalog(s.Replica.Snapshot())
-	all, v := c.backups[req.Volume], c.records.Get(req.Volume)
-	if len(all) == 0 && len(c.copies[req.Volume]) == 0 && len(c.users[req.Volume]) == 0 {
-		return nil, cmp.Or(c.err, c.notFound(req.Volume))
+	return newCatalog(s.Replica.Snapshot()).listBackups(req.Volume)
+}
+
+func (c *catalog) listBackups(name string) (*api.VolumeBackups, error) {
+	all, v := c.backups[name], c.records.Get(name)
+	if len(all) == 0 && len(c.copies[name]) == 0 && len(c.users[name]) == 0 {
+		return nil, cmp.Or(c.err, c.notFound(name))
 	}
+	lastWithFiles := c.lastWithFiles(name)
 	list := &api.VolumeBackups{Backups: []api.VolumeBackup{}}
 	for _, b := range all {
 		shown := *b
-		if shown.Keep = v.Keep(b); shown.Keep == volume.Forever {
+		shown.VolumeEmpty = b.HadNoFiles()
+		shown.LastWithFiles = slices.Contains(lastWithFiles, b)
+		if shown.Keep = v.Keep(b); shown.Keep == volume.Forever || shown.LastWithFiles {
 			shown.Keep = 0
 		}
 		list.Backups = append(list.Backups, shown)

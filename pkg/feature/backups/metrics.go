@@ -13,14 +13,15 @@ func gauges(snap *api.Snapshot, now time.Time) ([]feature.Gauge, error) {
 	if len(snap.Records) == 0 {
 		return nil, nil
 	}
-	copies, errCopies := newCatalog(snap).statuses(now)
+	c := newCatalog(snap)
+	copies, errCopies := c.statuses(now)
 	stores, err := storeRecords.All(snap)
 	if err := cmp.Or(errCopies, err); err != nil {
 		return nil, err
 	}
 	var list []feature.Gauge
 	for i := range copies {
-		list = append(list, copies[i].gauges()...)
+		list = append(list, copies[i].gauges(c.newestOfCopy(copies[i].volumeCopy))...)
 	}
 	for _, st := range api.Sorted(stores) {
 		if st.takesState(snap) {
@@ -30,7 +31,12 @@ func gauges(snap *api.Snapshot, now time.Time) ([]feature.Gauge, error) {
 	return list, nil
 }
 
-func (s *copyStatus) gauges() []feature.Gauge {
+// gauges returns the metrics of a copy. newest is its newest backup, or nil.
+func (s *copyStatus) gauges(newest *api.VolumeBackup) []feature.Gauge {
+	empty := 0.0
+	if newest != nil && newest.HadNoFiles() {
+		empty = 1
+	}
 	last, overdue := cmp.Or(s.Last, &api.VolumeBackup{}), 0.0
 	if s.overdue {
 		overdue = 1
@@ -43,6 +49,7 @@ func (s *copyStatus) gauges() []feature.Gauge {
 		{Name: "volume_backup_pause_seconds", Value: last.Pause.Seconds(), Help: "How long the last backup paused the volume's tasks."},
 		{Name: "volume_backup_failures", Value: float64(s.Backup.Failures), Help: "Failed backups since the last one that succeeded."},
 		{Name: "volume_backup_overdue", Value: overdue, Help: "1 if the volume's backup is overdue."},
+		{Name: "volume_backup_empty", Value: empty, Help: "1 if the volume had no files at its last backup."},
 		{Name: "volume_verify_timestamp_seconds", Value: unixTime(s.Verify.Succeeded), Help: "When a test restore last succeeded; 0 if none has."},
 		{Name: "volume_verify_failures", Value: float64(s.Verify.Failures), Help: "Failed test restores since then."},
 	})

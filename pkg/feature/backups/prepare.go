@@ -349,6 +349,7 @@ func (p *preparation) restore(v *api.TransferVolume, one *volumeCopy) error {
 		p.warnEarlierData(chosen)
 	}
 	p.t.Warnings = append(p.t.Warnings, p.formatWarnings(v.Name, chosen)...)
+	p.t.Warnings = append(p.t.Warnings, p.contentWarnings(chosen)...)
 	if plain := p.req.Backup == "" && p.req.At.IsZero(); plain && one.isNewerThan(chosen) && !chosen.At.Equal(one.content().Base) {
 		p.warn("backup %.12s has the data that the last restore of %s has replaced: `orch volume backups %[2]s` lists the others", chosen.ID, v.Name)
 	}

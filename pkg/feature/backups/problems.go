@@ -110,7 +110,11 @@ func (c *catalog) problemOf(s *copyStatus, now time.Time) (code api.ProblemCode,
 	last := "it has no backup yet"
 	if s.Last != nil {
 		last = "its last backup is " + age(s.Last, now) + " old"
+		if s.Last.IsEmpty() {
+			last += " and empty"
+		}
 	}
+	withoutFiles := c.worryingBackup(s.volumeCopy)
 	switch {
 	case s.state == api.CopyLost && c.records.Transfer(s.volume) != nil, s.idle, c.dispute(s.volumeCopy) != nil, s.state == api.CopyLost && volume.CanSwitch(c.snap, c.records.Mirror(s.volume)):
 		return "", "", ""
@@ -126,6 +130,9 @@ func (c *catalog) problemOf(s *copyStatus, now time.Time) (code api.ProblemCode,
 			why += "; " + obstacle
 		}
 		return api.ProblemBackupOverdue, why, fmt.Sprintf("`orch volume backup %s` makes one, or shows what it waits for. If backups take longer than their interval, raise `every`", s.volume)
+	case withoutFiles != nil:
+		why, do = c.noFilesProblem(s.volumeCopy, withoutFiles, now)
+		return api.ProblemBackupEmpty, why, do
 	case s.Verify.Failures > 0:
 		return api.ProblemVerifyFailed, "the test restore of its backup failed: " + s.Verify.Error,
 			fmt.Sprintf("fix the cause, then run `orch volume backup %s` and `orch volume verify %s`", s.volume, s.volume)

@@ -67,12 +67,13 @@ func newRetention(snap *api.Snapshot, st *store, now time.Time) (*retention, err
 	if err != nil {
 		return nil, err
 	}
-	records := volume.Read(snap)
+	c := newCatalog(snap)
 	for name, backups := range all {
+		lastWithFiles := c.lastWithFiles(name)
 		backups = slices.DeleteFunc(slices.Clone(backups), func(b *api.VolumeBackup) bool { return b.Store != st.Access.Name })
 		r.backups = append(r.backups, backups...)
 		for _, series := range volume.Series(backups, now) {
-			r.noteExpired(records.Get(name), series)
+			r.noteExpired(c.records.Get(name), series, lastWithFiles)
 		}
 	}
 	slices.SortFunc(r.backups, volume.CompareBackups)
@@ -90,13 +91,13 @@ func newRetention(snap *api.Snapshot, st *store, now time.Time) (*retention, err
 	return r, err
 }
 
-// noteExpired finds the expired backups of one copy.
-func (r *retention) noteExpired(v *volume.Volume, series []*api.VolumeBackup) {
+// noteExpired finds the expired backups of one copy. Those in lastWithFiles stay.
+func (r *retention) noteExpired(v *volume.Volume, series, lastWithFiles []*api.VolumeBackup) {
 	if v.Policy == nil {
 		return
 	}
 	for _, b := range v.Expired(series) {
-		r.goes[b.ID] = true
+		r.goes[b.ID] = !slices.Contains(lastWithFiles, b)
 	}
 	if v.Ages(series)[0]+volume.Patience(v.Policy.Every) < v.Policy.Keep {
 		return // the time before the first record may have been an outage, which does not count as age

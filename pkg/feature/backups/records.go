@@ -113,6 +113,7 @@ func inOldForm(b *api.VolumeBackup) *api.VolumeBackup {
 	old := *b
 	old.Cluster, old.Generation, old.DumpedBy = "", api.Generation{}, ""
 	old.Keep, old.Thinned, old.Outage, old.BeforeRestore, old.Discarded = 0, 0, 0, false, false
+	old.VolumeEmpty, old.Warning, old.LastWithFiles = false, "", false
 	return &old
 }
 

@@ -141,7 +141,8 @@ func (c *catalog) backedUpWith(one *volumeCopy) []*volumeCopy {
 // backupDue reports whether a scheduled backup of a group should start now.
 func (c *catalog) backupDue(one *copyStatus, group []*volumeCopy, now time.Time) bool {
 	times, _ := timetableOf(&one.policy.BackupPolicy) // checkPolicies has refused a wrong one
-	return !one.idle && times.due(group[0].key(), one.Backup, now) && c.obstacle(group, now) == ""
+	isDue := times.due(group[0].key(), one.Backup, now) || c.hasFilesAgain(one, now)
+	return !one.idle && isDue && c.obstacle(group, now) == ""
 }
 
 // testDue reports whether a scheduled test restore of a copy should start now.

@@ -306,8 +306,18 @@ func (st *store) problems(snap *api.Snapshot, now time.Time) (problems []api.Pro
 	return problems
 }
 
-// addFacts tells `orch doctor` whether the nodes need restic.
-func addFacts(snap *api.Snapshot, _ time.Time, facts *api.NodeFacts) {
+// addFacts tells `orch doctor` whether the nodes need restic, and the warnings of the last scheduled backups.
+func addFacts(snap *api.Snapshot, now time.Time, facts *api.NodeFacts) {
 	stores, _ := storeRecords.All(snap) // an unreadable record fails the backups themselves
 	facts.HasStores = len(stores) > 0
+	if !facts.HasStores {
+		return
+	}
+	c := newCatalog(snap)
+	copies, _ := c.statuses(now) // an unreadable record is a problem of its own
+	for _, one := range copies {
+		if b := c.newestOfCopy(one.volumeCopy); b != nil && b.Warning != "" {
+			facts.BackupWarnings = append(facts.BackupWarnings, fmt.Sprintf("the last backup of %s on %s: %s", b.Volume, one.hostname, b.Warning))
+		}
+	}
 }

@@ -269,6 +269,7 @@ func unknownBackups(snap *api.Snapshot, asOf time.Time, st *store, found []resti
 		b := &api.VolumeBackup{ID: sn.ID, Volume: t.Volume, Store: st.Access.Name, Node: sn.Host, Slot: t.Slot, At: sn.Time, Set: t.Set, Dump: t.Dump, Bytes: sn.Bytes, Imported: true}
 		if volume.Recorded(snap) {
 			b.Cluster, b.Generation = t.Cluster, t.Generation
+			b.VolumeEmpty = t.Empty && recordsEmptiness(snap)
 		}
 		unknown = append(unknown, b)
 	}

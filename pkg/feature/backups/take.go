@@ -46,6 +46,12 @@ func (s *server) backUp(ctx context.Context, req *api.BackUpRequest, send func(*
 			return api.Errorf(api.CodeConflict, "volume %s on %s was not backed up: %v", req.Volume, one.hostname, err)
 		}
 		result.Backups, result.Warnings = append(result.Backups, made.Backups...), append(result.Warnings, made.Warnings...)
+		after := newCatalog(s.Replica.Snapshot())
+		for i := range made.Backups {
+			if b := &made.Backups[i]; b.IsEmpty() { // the node has warned of a dump beside an empty volume
+				result.Warnings = append(result.Warnings, after.noFilesWarning(b))
+			}
+		}
 	}
 	return send(result)
 }
@@ -102,6 +108,9 @@ func (s *server) take(ctx context.Context, owner string, group []*volumeCopy, st
 	if failure != nil {
 		s.Log.Warn("backup failed", "volume", group[0].volume, "node", group[0].hostname, "err", failure)
 		return nil, failure
+	}
+	for _, warning := range made.Warnings {
+		s.Log.Warn("backup has a warning", "node", group[0].hostname, "warning", warning)
 	}
 	return made, err
 }
@@ -194,7 +203,25 @@ func (s *server) order(ctx context.Context, id string, req *api.TakeRequest, fir
 		return nil, err
 	}
 	made.Backups, err = asOrdered(req, made.Backups, first.hostname, s.Timestamp())
+	for i := range made.Backups {
+		made.Backups[i].Warning = warningOf(made.Backups[i].Volume, made.Warnings)
+	}
 	return made, err
+}
+
+// longestWarning limits the bytes of a warning in a backup's record.
+const longestWarning = 1000
+
+// warningOf joins a node's warnings about the files of one volume. Nodes of all versions begin them in the same way.
+func warningOf(volume string, warnings []string) string {
+	var own []string
+	for _, warning := range warnings {
+		if text, isOwn := strings.CutPrefix(warning, "volume "+volume+": "); isOwn {
+			own = append(own, text)
+		}
+	}
+	joined := strings.Join(own, "; ")
+	return strings.ToValidUTF8(joined[:min(len(joined), longestWarning)], "")
 }
 
 // asOrdered returns a node's backups with the facts that the leader knows itself. A worker is not trusted.
@@ -207,6 +234,7 @@ func asOrdered(req *api.TakeRequest, made []api.VolumeBackup, hostname string, n
 		b := *inOldForm(&made[i])
 		b.Store, b.Node, b.Slot, b.Set, b.Generation = v.Store.Name, hostname, v.Slot, req.Set, v.Generation
 		b.Imported, b.Pinned, b.Dump = false, false, ""
+		b.VolumeEmpty = made[i].VolumeEmpty
 		if v.Dump != nil {
 			b.Dump, b.DumpedBy = v.Dump.Kind, dumpedBy(v.Dump)
 		}

@@ -3,6 +3,7 @@ package backups
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -46,7 +47,8 @@ func (s *server) verifyNow(ctx context.Context, req *api.VolumeRequest, send fun
 			return api.Errorf(api.CodeConflict, "the test restore of backup %.8s of %s failed: %v", newest[key].ID, req.Volume, err)
 		}
 		result.Backups = append(result.Backups, *newest[key])
-		result.Warnings = append(result.Warnings, newCatalog(s.Replica.Snapshot()).formatWarnings(req.Volume, newest[key])...)
+		c := newCatalog(s.Replica.Snapshot())
+		result.Warnings = slices.Concat(result.Warnings, c.formatWarnings(req.Volume, newest[key]), c.contentWarnings(newest[key]))
 	}
 	return send(result)
 }

@@ -64,7 +64,11 @@ func newVerifyCommand(c *cli.Daemon) *cobra.Command {
 		}
 		var lines []string
 		for _, b := range backups {
-			lines = append(lines, fmt.Sprintf("%s: backup %s of %s can be restored", b.Volume, humanize.ShortID(b.ID), timeOf(&b)))
+			line := fmt.Sprintf("%s: backup %s of %s can be restored", b.Volume, humanize.ShortID(b.ID), timeOf(&b))
+			if b.IsEmpty() {
+				line += ", but it is empty"
+			}
+			lines = append(lines, line)
 		}
 		return strings.Join(lines, "\n"), err
 	})
@@ -138,6 +142,7 @@ var backupTable = table.Table[api.VolumeBackup]{
 		{Heading: "PAUSE", Value: func(b *api.VolumeBackup) any { return pauseOf(b) }, Fit: fit.Rule{Drop: 1}},
 		{Heading: "STORE", Field: "Store", Value: func(b *api.VolumeBackup) any { return b.Store }, Fit: fit.Rule{Drop: 3}},
 		{Heading: "KEPT", Value: func(b *api.VolumeBackup) any { return keptOf(b) }, Fit: fit.Rule{Min: 12, CutEnd: true}},
+		{Heading: "WARNING", Value: func(b *api.VolumeBackup) any { return overview.OneLine(b.Warning) }, Fit: fit.Rule{Min: 7, CutEnd: true}},
 	},
 	Filters: []filter.Key[api.VolumeBackup]{
 		filter.ByPrefix("id", func(b *api.VolumeBackup) string { return b.ID }),
@@ -150,8 +155,13 @@ var backupTable = table.Table[api.VolumeBackup]{
 func timeOf(b *api.VolumeBackup) string { return b.At.Local().Format(time.DateTime) }
 
 func contentOf(b *api.VolumeBackup) string {
-	if b.Dump == "" {
+	switch {
+	case b.IsEmpty():
+		return "empty"
+	case b.Dump == "":
 		return "files"
+	case b.HadNoFiles():
+		return string(b.Dump) + " dump, empty volume"
 	}
 	return string(b.Dump) + " dump"
 }
@@ -167,6 +177,8 @@ func keptOf(b *api.VolumeBackup) string {
 		return "always: before an empty start"
 	case b.Imported:
 		return "always: imported"
+	case b.LastWithFiles:
+		return "until files return"
 	case b.Keep > 0:
 		return api.FormatPeriod(b.Keep)
 	case b.Cluster != "":

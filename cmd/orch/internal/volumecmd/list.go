@@ -92,6 +92,10 @@ func noteOn(v *api.VolumeEntry) string {
 	if v.NodeDown {
 		notes[0] = "its node is down"
 	}
+	if v.BackupEmpty && v.Problem == "" {
+		notes = append(notes, "its last backup is empty")
+	}
+	notes = append(notes, overview.OneLine(v.BackupWarning))
 	return strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")
 }
 
@@ -137,6 +141,10 @@ func prettyVolume(v *api.VolumeEntry) inspect.Page {
 	p.Add(0, "Backups", "")
 	p.Add(1, "Policy", v.Policy)
 	p.Add(1, "Last backup", v.LastBackup)
+	if v.BackupEmpty {
+		p.Add(1, "Content", "empty")
+	}
+	p.Add(1, "Warning", overview.OneLine(v.BackupWarning))
 	p.Add(1, "Last verified", v.Verified)
 	p.Add(1, "Problem", overview.OneLine(v.Problem))
 	return p

@@ -116,10 +116,20 @@ func (s *source) close() {
 	}
 }
 
+// noteEmptiness notes whether the directory that stands for the volume has files.
+func (s *source) noteEmptiness(ctx context.Context, dir string) error {
+	hasFiles, err := tree.HasData(ctx, dir)
+	if err != nil {
+		return fmt.Errorf("look for files in volume %s: %w", s.Name, err)
+	}
+	s.backup.VolumeEmpty = !hasFiles
+	return nil
+}
+
 // snapshot describes the snapshot of a volume that has every write before at.
 func (t *taking) snapshot(s *source, at time.Time, step string) restic.Backup {
 	return restic.Backup{
-		Tags: restic.Tags{Orch: true, Cluster: t.request.Cluster, Volume: s.Name, Slot: s.Slot, Set: t.request.Set, Dump: s.backup.Dump, Generation: s.Generation, Keep: s.Keep},
+		Tags: restic.Tags{Orch: true, Cluster: t.request.Cluster, Volume: s.Name, Slot: s.Slot, Set: t.request.Set, Dump: s.backup.Dump, Generation: s.Generation, Keep: s.Keep, Empty: s.backup.VolumeEmpty},
 		Host: t.Hostname, Time: at,
 		Progress: func(done, total int64) { t.report(api.Progress{Step: step, Done: done, Total: total}) },
 	}

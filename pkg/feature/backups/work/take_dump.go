@@ -13,7 +13,6 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/restic"
-	"github.com/orch-dev/orch/pkg/tree"
 )
 
 // dump streams the output of a volume's dump command into its store.
@@ -21,6 +20,9 @@ func (t *taking) dump(ctx context.Context, s *source) error {
 	step := "dumping " + s.Name
 	t.report(api.Progress{Step: step})
 	if _, err := s.repo.ID(ctx); err != nil { // a dump may lock tables, so it does not start for a store that is down
+		return err
+	}
+	if err := s.noteEmptiness(ctx, s.dir); err != nil {
 		return err
 	}
 	s.backup.Dump, s.backup.At = s.Dump.Kind, time.Now().UTC()
@@ -39,7 +41,7 @@ func (t *taking) dump(ctx context.Context, s *source) error {
 		return err
 	}
 	s.backup.ID, s.backup.Added, s.backup.Bytes, s.backup.Digest = saved.ID, saved.Added, sum.bytes, sum.hex()
-	if has, err := tree.HasData(context.WithoutCancel(ctx), s.dir); err == nil && !has {
+	if s.backup.VolumeEmpty {
 		t.warnings = append(t.warnings, fmt.Sprintf("volume %s is empty, so the database keeps its data elsewhere and loses it with its task: "+
 			"mount the volume at the database's data directory, then restore this backup", s.Name))
 	}

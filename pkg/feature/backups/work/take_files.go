@@ -179,6 +179,9 @@ type pass struct {
 }
 
 func (m *moment) save(ctx context.Context, s *source, p pass) error {
+	if err := s.noteEmptiness(ctx, p.dir); err != nil {
+		return err
+	}
 	b := m.snapshot(s, p.at, "backing up "+s.Name)
 	b.Parent, b.Urgent, b.ShortID = p.parent, p.urgent, true
 	m.report(api.Progress{Step: "backing up " + s.Name})

@@ -80,6 +80,17 @@ func TestBackupKeepsFiles(t *testing.T) {
 		if len(last.Warnings) != 1 || !strings.Contains(last.Warnings[0], "volume lossy: ") {
 			t.Errorf("warnings: %q", last.Warnings)
 		}
+		repo, err := restic.Open(n.store, restic.Options{})
+		n.must(err)
+		defer repo.Close()
+		snapshots, err := repo.Snapshots(t.Context())
+		n.must(err)
+		for _, b := range last.Backups {
+			at := slices.IndexFunc(snapshots, func(sn restic.Snapshot) bool { return sn.ID == b.ID })
+			if want := b.Volume != "odd"; b.VolumeEmpty != want || snapshots[at].Tags.Empty != want {
+				t.Errorf("got %+v with the tags %+v", b, snapshots[at].Tags)
+			}
+		}
 		b := last.Backups[0]
 		want := api.VolumeBackup{ID: b.ID, Volume: "odd", Store: "test", Node: "n1", Slot: 2, Set: "s", At: last.Backups[1].At, Bytes: b.Bytes, DiskBytes: b.DiskBytes, Added: b.Added}
 		if b != want || len(b.ID) != 64 || b.At.Before(before) || b.Bytes < 16<<20 || b.DiskBytes == 0 || b.DiskBytes > 1<<20 || n.pauses > 0 {
