@@ -48,11 +48,15 @@ their volumes until orch volume restore --lost brings them back.
 
 With --rehearse, the cluster is a copy that can run beside the real one. It reads the stores and
 never writes to them. It runs no job or address hook, sends no notification, orders no certificate,
-and has none of the real nodes and floating addresses. Its services do run, with their secrets.`,
+and has none of the real nodes and floating addresses. Its services do run, with their secrets.
+Add --isolate, so that they cannot call the outside, as to send mail or to charge customers.`,
 		Example: `  orch cluster restore /backup/orch-2026-01-31
   orch cluster restore --store s3://my-backups/orch < store.key
-  orch cluster restore --store s3://my-backups/orch --rehearse < store.key`,
+  orch cluster restore --store s3://my-backups/orch --rehearse --isolate < store.key`,
 		Args: func(cmd *cobra.Command, args []string) error {
+			if r.req.Isolate && !r.req.Rehearse {
+				return errors.New("only a rehearsal can be isolated: give --rehearse too")
+			}
 			onlyForStore := r.login.Given() || r.at != "" || r.req.Cluster != "" || cmd.Flags().Changed("epoch")
 			if r.store != "" && len(args) == 0 || r.store == "" && len(args) == 1 && !onlyForStore {
 				return nil
@@ -89,6 +93,7 @@ and has none of the real nodes and floating addresses. Its services do run, with
 	f.StringVar(&r.req.Cluster, "cluster", "", "with --store: the cluster's `ID`, if the store has the states of several")
 	f.Uint64Var(&r.epoch, "epoch", 0, "with --store: the epoch's `number`, if a restored copy of the cluster has saved states too")
 	f.BoolVar(&r.req.Rehearse, "rehearse", false, "make a copy for a test, which leaves the real cluster and its stores alone")
+	f.BoolVar(&r.req.Isolate, "isolate", false, "with --rehearse: keep all tasks from calling the outside")
 	r.login.Define(cmd)
 	cli.DefineYes(cmd)
 	cmd.MarkFlagsMutuallyExclusive("rehearse", "force")
@@ -100,9 +105,12 @@ func (r *clusterRestore) checkDaemon(cmd *cobra.Command) error {
 	if !r.req.Rehearse && r.req.Epoch == nil {
 		return nil
 	}
-	_, err := cli.Call(cmd, r.daemon, api.CallRestored, &api.Empty{})
+	known, err := cli.Call(cmd, r.daemon, api.CallRestored, &api.Empty{})
 	if errors.Is(err, rpc.ErrUnknownProcedure) {
 		return errors.New("this node's daemon is too old for --rehearse and --epoch: upgrade orch, and restart the daemon")
+	}
+	if err == nil && r.req.Isolate && !known.CanIsolate {
+		return errors.New("this node's daemon is too old for --isolate: upgrade orch, and restart the daemon")
 	}
 	return err
 }
@@ -188,6 +196,9 @@ func (r *clusterRestore) printResult(cmd *cobra.Command, left *api.RestoredClust
 	fmt.Fprintf(cmd.OutOrStdout(), "Restored the state of %s.\n", left.Saved.Local().Format(time.DateTime))
 	if left.Rehearsal {
 		fmt.Fprintln(cmd.OutOrStdout(), "This is a rehearsal: the real cluster keeps its nodes. Join only spare machines, and end it with `orch leave --force`.")
+	}
+	if left.Isolated {
+		fmt.Fprintln(cmd.OutOrStdout(), "Its tasks cannot call the outside.")
 	}
 	err := r.printCluster(cmd)
 	printNextSteps(cmd.OutOrStdout(), left) // also after an error: the command cannot be repeated

@@ -29,6 +29,19 @@ func TestOlderDaemonGetsNoRehearsal(t *testing.T) {
 	}
 }
 
+// The daemon would run the rehearsal's tasks with access to the outside.
+func TestOlderDaemonGetsNoIsolation(t *testing.T) {
+	mux := rpc.NewMux()
+	rpc.Serve(mux, api.CallRestored, func(context.Context, *api.Empty) (*api.RestoredCluster, error) { return &api.RestoredCluster{}, nil })
+	host := "unix://" + clitest.ServeLocal(t, mux)
+	for flags, want := range map[string]string{"--rehearse --isolate": "too old for --isolate", "--isolate": "give --rehearse too"} {
+		_, stderr, status := runIn(t, t.Context(), append([]string{"--host", host, "cluster", "restore", "FILE"}, strings.Fields(flags)...)...)
+		if status == 0 || !strings.Contains(stderr, want) {
+			t.Errorf("%s: status %d, %s", flags, status, stderr)
+		}
+	}
+}
+
 func TestRestoreOfLostVolumesLeavesUnusedOnes(t *testing.T) {
 	mux, saved := rpc.NewMux(), time.Now()
 	rpc.Serve(mux, api.CallVolumes, func(context.Context, *api.VolumesRequest) (*api.VolumeList, error) {

@@ -95,6 +95,9 @@ func (s *Snapshot) HasListRules() bool {
 
 // IgnoresRules reports whether the cluster has rules of the network that a node's version does not know.
 func (s *Snapshot) IgnoresRules(node *NodeInfo) bool {
+	if !node.Has(FeatureIsolation) && s.IsIsolated() {
+		return true
+	}
 	return !node.Has(FeatureNetRules) && s.HasNetRules() || !node.Has(FeatureLists) && s.HasListRules()
 }
 

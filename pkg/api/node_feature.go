@@ -58,6 +58,8 @@ const (
 	FeatureHaltHints NodeFeature = "halt-hints"
 	// FeatureEmptyBackups is VolumeBackup.VolumeEmpty and Warning in the records of backups.
 	FeatureEmptyBackups NodeFeature = "empty-backups"
+	// FeatureIsolation: the node obeys the mark in Isolations.
+	FeatureIsolation NodeFeature = "isolation"
 )
 
 // featureNames has the features of this version, with their names in messages.
@@ -92,6 +94,7 @@ var featureNames = map[NodeFeature]string{
 	FeaturePathTests:     "the newer tests of paths",
 	FeatureHaltHints:     "a network for the tasks of a shutdown",
 	FeatureEmptyBackups:  "records of empty backups",
+	FeatureIsolation:     "isolated rehearsals",
 }
 
 // WithFeatures returns the info with the features of this version. It also sets the fields that

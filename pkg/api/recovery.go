@@ -23,6 +23,9 @@ type RestoreRequest struct {
 	Force         bool   `json:"force,omitempty"`         // even if managers of the cluster answer
 	// Rehearse makes the cluster a Rehearsal. A daemon that lacks CallRestored ignores it, so callers ask that first.
 	Rehearse bool `json:"rehearse,omitempty"`
+	// Isolate keeps the tasks of the rehearsal from calling the outside. It needs Rehearse. An older daemon ignores
+	// it, so callers ask for RestoredCluster.CanIsolate first.
+	Isolate bool `json:"isolate,omitempty"`
 	CACredentials
 }
 
@@ -40,6 +43,9 @@ type RestoreFromStoreRequest struct {
 type RestoredCluster struct {
 	Saved     time.Time `json:"saved"` // when the state was saved
 	Rehearsal bool      `json:"rehearsal,omitempty"`
+	Isolated  bool      `json:"isolated,omitempty"`
+	// CanIsolate is set in each response to CallRestored of a daemon that knows RestoreRequest.Isolate.
+	CanIsolate bool `json:"canIsolate,omitempty"`
 	// Lost are the former nodes that are no members any more: the managers, and the workers that did not answer.
 	Lost []LostNode `json:"lost,omitempty"`
 	// Volumes were only on lost nodes, are needed by tasks, and have a backup. Unsaved ones have none.

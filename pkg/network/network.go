@@ -133,8 +133,11 @@ func networksOf(view *api.Snapshot, t *api.Task, names numbers) []uint32 {
 }
 
 // outside reports whether one of the networks has access to addresses outside the cluster. A task without
-// networks also has access: its service was created without a compose file.
+// networks also has access: its service was created without a compose file. In an isolated rehearsal, no task has access.
 func outside(view *api.Snapshot, ids []api.NetworkID) bool {
+	if view.IsIsolated() {
+		return false
+	}
 	return len(ids) == 0 || slices.ContainsFunc(ids, func(id api.NetworkID) bool {
 		n := view.Networks[id]
 		return n != nil && !n.Internal

@@ -144,7 +144,7 @@ func rules(view *api.Snapshot, node api.NodeID, links map[api.TaskID]int) api.Pl
 		if t != nil && hasEndpoint(t) {
 			continue
 		}
-		if known := t != nil && view.Services[t.ServiceID] != nil; known && reachOf(view, t) != nil || !known && hasReach(view) {
+		if view.IsIsolated() || mayHaveReach(view, t) {
 			r.Sealed = append(r.Sealed, links[id])
 		}
 	}
@@ -176,7 +176,11 @@ func usedLists(plan *api.NetworkPlan, view *api.Snapshot, reader *ListReader) ma
 	return used
 }
 
-func hasReach(view *api.Snapshot) bool {
+// mayHaveReach reports whether a task has a reach. If the task is nil or its service is unknown, any service's reach counts.
+func mayHaveReach(view *api.Snapshot, t *api.Task) bool {
+	if t != nil && view.Services[t.ServiceID] != nil {
+		return reachOf(view, t) != nil
+	}
 	for _, svc := range view.Services {
 		if svc.Spec.Reach != nil {
 			return true

@@ -70,6 +70,29 @@ func TestReachOfAService(t *testing.T) {
 	}
 }
 
+func TestIsolatedRehearsal(t *testing.T) {
+	view := blog()
+	mark, err := api.Isolations.Put(&api.Snapshot{}, api.RehearsalName, &struct{}{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	view = view.With(mark)
+	plan := Plan(view, "a", nil, map[api.TaskID]int{"lost": 9})
+	for _, e := range plan.Endpoints {
+		if e.Outside {
+			t.Errorf("%s may call the outside", e.Addr)
+		}
+	}
+	for addr, client := range Names(view, "a").Clients {
+		if !client.Inside {
+			t.Errorf("%s may look up names outside", addr)
+		}
+	}
+	if diff := cmp.Diff([]int{9}, plan.Rules.Sealed); diff != "" {
+		t.Errorf("sealed interfaces (-want +got):\n%s", diff)
+	}
+}
+
 func TestBlocklist(t *testing.T) {
 	put := func(view *api.Snapshot, id, block string) *api.Snapshot {
 		changes, err := BlockRecords.Put(view, id, &Blocks{netip.MustParsePrefix(block): 0})

@@ -31,7 +31,9 @@ func (n *node) Restore(ctx context.Context, req *api.RestoreRequest, content io.
 func (n *node) Restored(context.Context, *api.Empty) (*api.RestoredCluster, error) {
 	n.changing.Lock()
 	defer n.changing.Unlock()
-	return new(n.restored), nil
+	restored := n.restored
+	restored.CanIsolate = true
+	return &restored, nil
 }
 
 // RestoreFromStore is Restore with a state from a store of backups. It also removes the workers that do not answer, so
@@ -53,7 +55,7 @@ func (n *node) RestoreFromStore(ctx context.Context, req *api.RestoreFromStoreRe
 
 // restore enrolls this node as the only manager of a saved state, and sets n.restored.
 func (n *node) restore(ctx context.Context, id identity.Identity, req *api.RestoreRequest, saved *recovery.Saved) error {
-	cluster, err := saved.Prepare(ctx, backups.Config{RunDir: n.resticDir()}, req.Rehearse)
+	cluster, err := saved.Prepare(ctx, backups.Config{RunDir: n.resticDir()}, req)
 	if err != nil {
 		return err
 	}

@@ -109,6 +109,9 @@ func (p *planner) lasting(svc *api.Service, spec *api.TaskSpec, i int) *verdict 
 	if !n.Info.Has(api.FeatureLists) && (svc.Spec.HasListRules() || spec.Door && p.snap.HasListRules()) {
 		return same(filterVersion, "of a version of orch without named lists of addresses")
 	}
+	if !n.Info.Has(api.FeatureIsolation) && p.snap.IsIsolated() {
+		return same(filterVersion, "of a version of orch that would let the tasks of an isolated rehearsal call the outside")
+	}
 	if p.imageless[imageOf(spec)][i] {
 		text := "could not get the image " + spec.Image + " a moment ago"
 		return &verdict{filterImage, text, text, true}

@@ -129,7 +129,7 @@ func (p *process) restoreFromStore(ctx context.Context, req *api.RestoreFromStor
 func (p *process) restore(ctx context.Context, req *api.RestoreRequest, saved *recovery.Saved) (err error) {
 	var cluster *api.Cluster
 	stores := p.daemon.backupsConfig()
-	p.outside(func() { cluster, err = saved.Prepare(ctx, stores, req.Rehearse) })
+	p.outside(func() { cluster, err = saved.Prepare(ctx, stores, req) })
 	if err != nil {
 		return err
 	}

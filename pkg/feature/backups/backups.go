@@ -35,7 +35,7 @@ func New(cfg Config) feature.Feature {
 	}
 	return feature.Feature{
 		Name:         "backups",
-		Check:        func(p *change.Plan) error { return cmp.Or(checkPolicies(p), checkEmptyStarts(p)) },
+		Check:        func(p *change.Plan) error { return cmp.Or(checkPolicies(p), checkEmptyStarts(p), checkIsolation(p)) },
 		Plan:         planHolds,
 		Problems:     problems,
 		Gauges:       gauges,

@@ -18,7 +18,7 @@ func problems(snap *api.Snapshot, now time.Time) (found []api.Problem) {
 		return nil
 	}
 	if snap.IsRehearsal() {
-		return []api.Problem{rehearsalNote}
+		return []api.Problem{noteOnRehearsal(snap)}
 	}
 	c := newCatalog(snap)
 	list, err := c.statuses(now)
@@ -164,6 +164,7 @@ func explain(snap *api.Snapshot, now time.Time, why *api.Why) {
 	if !hasVolumes(snap) {
 		return
 	}
+	explainIsolation(snap, why)
 	c, told := newCatalog(snap), map[string]bool{}
 	for _, name := range api.SortedKeys(c.users) {
 		if what, do := c.awaitedData(name); what != "" && c.records.Transfer(name) == nil && c.waitsFor(name, why) {

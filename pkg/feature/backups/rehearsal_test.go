@@ -2,6 +2,8 @@ package backups
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -30,5 +32,40 @@ func TestRehearsalWritesToNoStore(t *testing.T) {
 	wantRefusal(t, err, "is a rehearsal of a restore, and writes to no store")
 	if diff := cmp.Diff([]api.Problem{rehearsalNote}, problems(c.snap(), c.now.Add(30*day))); diff != "" {
 		t.Errorf("problems (-want +got):\n%s", diff)
+	}
+}
+
+func TestIsolatedRehearsalRunsNoTaskWithAWayOut(t *testing.T) {
+	const file = "services: {web: {image: web}, agent: {image: agent, network_mode: host}}"
+	c := newCluster(t, file)
+	c.commit(api.Rehearsals.Put(c.snap(), api.RehearsalName, &api.Rehearsal{}))
+	c.commit(api.Isolations.Put(c.snap(), api.RehearsalName, &struct{}{}))
+	c.loseContainers("n1")
+	if running := c.running(); len(running) != 1 || !strings.HasPrefix(running[0], "shop_web") {
+		t.Errorf("these tasks run: %v", running)
+	}
+	if why := problems(c.snap(), c.now)[0].Why; !strings.Contains(why, "shop_agent does not run") {
+		t.Errorf("the problem is: %s", why)
+	}
+	wantRefusal(t, c.deploy("services: {web: {image: web, privileged: true}}"), "could call the outside with privileged")
+	c.must(c.deploy(strings.Replace(file, ", network_mode: host", "", 1)))
+	c.now = c.now.Add(time.Hour)
+	if c.settle(); len(c.running()) != 2 {
+		t.Errorf("after the advice, these tasks run: %v", c.running())
+	}
+}
+
+func TestIsolatedRehearsalAvoidsOlderNodes(t *testing.T) {
+	c := newCluster(t, "services: {web: {image: web}}")
+	c.commit(api.Isolations.Put(c.snap(), api.RehearsalName, &struct{}{}))
+	c.changeNode("n3", func(n *api.Node) {
+		n.Info.Features = slices.DeleteFunc(slices.Clone(n.Info.Features), func(f api.NodeFeature) bool { return f == api.FeatureIsolation })
+	})
+	c.scale("shop_web", 6)
+	if running := strings.Join(c.running(), ", "); strings.Contains(running, "n3") {
+		t.Errorf("these tasks run: %s", running)
+	}
+	if !c.snap().IgnoresRules(&c.snap().Nodes["n3"].Info) {
+		t.Error("such a node may join")
 	}
 }

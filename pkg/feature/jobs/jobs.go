@@ -28,7 +28,8 @@ func check(p *change.Plan) error {
 		}
 	}
 	for _, o := range p.Outcomes {
-		if o.Action != api.ActionUnchanged && o.Action != api.ActionRemoved && p.After().Withholds(o.Service) {
+		isChanged := o.Action != api.ActionUnchanged && o.Action != api.ActionRemoved
+		if isChanged && o.Service.Spec.Mode.Job() && p.After().Withholds(o.Service) {
 			p.Warn("this cluster is a rehearsal of a restore, and runs no job: %s does not run, and what depends on it waits", o.Service.Spec.Name)
 		}
 		if o.Action == api.ActionRestarted && o.Service.Spec.Job != nil && len(p.After().Awaiting(o.Service)) == 0 {

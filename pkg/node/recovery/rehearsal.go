@@ -41,3 +41,18 @@ func planRehearsal(snap *api.Snapshot) ([]api.Change, error) {
 	}
 	return changes, err
 }
+
+// planIsolation follows planRehearsal, and keeps all tasks from calling the outside.
+func planIsolation(snap *api.Snapshot) ([]api.Change, error) {
+	changes, err := api.Isolations.Put(snap, api.RehearsalName, &struct{}{})
+	if err != nil {
+		return nil, err
+	}
+	snap = snap.With(changes)
+	for _, t := range api.Sorted(snap.Tasks) {
+		if t.Status.State == api.TaskPending && snap.BreaksIsolation(&t.Spec) != "" {
+			changes = append(changes, api.DeleteTask(t))
+		}
+	}
+	return changes, nil
+}

@@ -54,15 +54,21 @@ func Fetch(ctx context.Context, stores backups.Config, req *api.RestoreFromStore
 }
 
 // Prepare makes the state agree with its stores of backups, and returns its cluster.
-func (s *Saved) Prepare(ctx context.Context, stores backups.Config, rehearse bool) (*api.Cluster, error) {
+func (s *Saved) Prepare(ctx context.Context, stores backups.Config, req *api.RestoreRequest) (*api.Cluster, error) {
+	if req.Isolate && !req.Rehearse {
+		return nil, api.Errorf(api.CodeInvalid, "only a rehearsal can be isolated: give --rehearse too")
+	}
 	if s.Snapshot().Cluster == nil {
 		return nil, api.Errorf(api.CodeInvalid, "the backup contains no cluster")
 	}
 	err := amend(s.Store, func(snap *api.Snapshot) ([]api.Change, error) { return s.from.Reconcile(ctx, stores, snap) })
 	s.whole = s.Snapshot()
-	s.rehearsal = rehearse || s.whole.IsRehearsal()
+	s.rehearsal = req.Rehearse || s.whole.IsRehearsal()
 	if err == nil && s.rehearsal {
 		err = amend(s.Store, planRehearsal)
+	}
+	if err == nil && req.Isolate {
+		err = amend(s.Store, planIsolation)
 	}
 	return s.Snapshot().Cluster, err
 }
@@ -81,7 +87,8 @@ func (s *Saved) PrepareFor(ctx context.Context, manager Survivor, addr string, f
 	if err != nil {
 		return nil, err
 	}
-	left.Rehearsal = s.rehearsal
+	left.Rehearsal, left.Isolated = s.rehearsal, s.Snapshot().IsIsolated()
+	left.Warnings = append(left.Warnings, backups.WithheldServices(s.Snapshot())...)
 	if err := amend(s.Store, func(snap *api.Snapshot) ([]api.Change, error) { return planWithout(snap, silent), nil }); err != nil {
 		return nil, err
 	}
