@@ -45,6 +45,12 @@ func (w *world) note(what string) {
 	w.seen = append(w.seen, what)
 }
 
+func (w *world) forget() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.seen = nil
+}
+
 // neverSaw checks that nothing with these beginnings has arrived.
 func (w *world) neverSaw(t *testing.T, beginnings ...string) {
 	t.Helper()

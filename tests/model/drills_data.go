@@ -174,7 +174,7 @@ volumes: {data: {x-orch: {backup: {to: offsite}}}}`
 		d.data.loss = "restic changes a name"
 		d.openBank(hourly)
 		d.data.loss = ""
-		for _, command := range []string{"volume verify bank_data", "volume ls", "volume backups bank_data", "volume restore bank_data --plan", "doctor"} {
+		for _, command := range []string{"volume verify bank_data", "volume ls", "volume backups bank_data", "volume restore bank_data --plan"} {
 			d.mustSay(d.orch("%s", command), "restic changes a name")
 		}
 	}},

@@ -14,7 +14,7 @@ var verifyDrills = []drill{
 	{name: "a test restore loses its daemon", run: interruptTest("", restartSecond)},
 	{name: "a test restore of a dump loses its daemon", run: interruptTest("postgres", restartSecond)},
 	{name: "a test restore of a dump is drained", run: interruptTest("postgres", func(d drilling) {
-		d.must("node update --detach --availability drain n2")
+		d.must("node update --availability drain n2")
 		d.sleep(d.ctx, 20*time.Second)
 		d.must("node activate n2")
 	})},
