@@ -38,7 +38,9 @@ type taskVolumes struct {
 	looking  sync.Mutex           // held during a look
 	filledAt map[string]time.Time // when files were last seen, by mount point; guarded by looking
 
-	found, told api.VolumeFiles // by the last look, and to the last caller; guarded by fileWatch.mu
+	// These fields are guarded by fileWatch.mu.
+	found  api.VolumeFiles // by the last look
+	isNews bool            // found has changed since the last notification
 }
 
 // volumesOf returns the volumes whose files are in the engine's own directory. Another volume may be on a file server.
@@ -84,7 +86,6 @@ func (w *fileWatch) of(id api.TaskID, c *container.InspectResponse) api.VolumeFi
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	v.told = v.found
 	return v.found
 }
 
@@ -119,6 +120,7 @@ func (w *fileWatch) startLook(v *taskVolumes) <-chan struct{} {
 		found := v.look(time.Now())
 		w.mu.Lock()
 		defer w.mu.Unlock()
+		v.isNews = v.isNews || found != v.found
 		v.found = found
 	}()
 	return done
@@ -143,7 +145,8 @@ func (v *taskVolumes) look(now time.Time) api.VolumeFiles {
 	return api.VolumeFiles{Filled: api.JoinMountPoints(filled), Empty: api.JoinMountPoints(empty), PGData: v.pgdata}
 }
 
-// lookAgain starts a look for each task. It calls changed with the tasks whose files are not those that were last told.
+// lookAgain starts a look for each task. It calls changed with the tasks whose files have changed since the last
+// call. Any look may have found that change: the task's runner is not the only reader of its state.
 func (w *fileWatch) lookAgain(changed func(api.TaskID)) {
 	w.mu.Lock()
 	tasks := maps.Clone(w.tasks)
@@ -151,15 +154,17 @@ func (w *fileWatch) lookAgain(changed func(api.TaskID)) {
 	for id, v := range tasks {
 		go func() {
 			<-w.startLook(v)
-			if w.hasNews(v) {
+			if w.takeNews(v) {
 				changed(id)
 			}
 		}()
 	}
 }
 
-func (w *fileWatch) hasNews(v *taskVolumes) bool {
+func (w *fileWatch) takeNews(v *taskVolumes) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return v.found != v.told
+	isNews := v.isNews
+	v.isNews = false
+	return isNews
 }

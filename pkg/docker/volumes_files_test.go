@@ -26,6 +26,8 @@ func TestFilesOfVolumes(t *testing.T) {
 	hasFiles := func(s api.ContainerState) bool { return s.Files == want }
 	waitState(t, e, task.ID, "empty volumes", hasFiles)
 
+	e.files.takeNews(e.files.watch(task.ID, nil)) // of the first look
+
 	dir, err := e.VolumePath(t.Context(), named)
 	if err != nil {
 		t.Fatal(err)
@@ -33,11 +35,11 @@ func TestFilesOfVolumes(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "row"), []byte("tea"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	want = api.VolumeFiles{Filled: "/named", Empty: "/anonymous", PGData: "/named/pg"}
+	waitState(t, e, task.ID, "the new file", hasFiles) // another reader must not take the news from the watcher
 	var heard notes
 	go func() { _ = e.Watch(t.Context(), heard.add) }() // it ends with the test
 	heard.wait(t, task.ID, 1)
-	want = api.VolumeFiles{Filled: "/named", Empty: "/anonymous", PGData: "/named/pg"}
-	waitState(t, e, task.ID, "the new file", hasFiles)
 
 	if err := e.RemoveTask(t.Context(), task.ID); err != nil {
 		t.Fatal(err)
