@@ -46,7 +46,7 @@ func TestEmptyBackup(t *testing.T) {
 	a.do(t, nil, append(strings.Fields(advice[1]), "--plan")...)
 
 	mustDo(t, os.WriteFile(photo, []byte("another photo"), 0o600))
-	await(t, 3*patience, "a backup has the new file", func() error {
+	await(t, patience, "a backup has the new file", func() error {
 		if out := a.run(t, "n1", "volume", "ls"); strings.Contains(out, "empty") {
 			return errors.New(out)
 		}

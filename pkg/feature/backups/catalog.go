@@ -8,20 +8,22 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
 // catalog is the cluster's state, seen from its named volumes. Each map has them by name.
 type catalog struct {
-	snap     *api.Snapshot
-	records  *volume.Records
-	users    map[string][]user
-	copies   map[string][]*volumeCopy // sorted by hostname
-	policies map[string]volume.Wish
-	backups  map[string][]*api.VolumeBackup // shared with other readers; see backupsFor
-	err      error                          // of an unreadable backup
-	waiting  []*api.Task                    // see waitingTasks
+	snap      *api.Snapshot
+	records   *volume.Records
+	users     map[string][]user
+	copies    map[string][]*volumeCopy // sorted by hostname
+	policies  map[string]volume.Wish
+	backups   map[string][]*api.VolumeBackup // shared with other readers; see backupsFor
+	err       error                          // of an unreadable backup
+	waiting   []*api.Task                    // see waitingTasks
+	databases *database.State                // see isOfDatabase
 }
 
 // user is a service that mounts a volume.

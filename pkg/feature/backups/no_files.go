@@ -27,9 +27,18 @@ func (c *catalog) acceptsNoFiles(name string) bool {
 
 // isOfDatabase reports whether a volume is meant to have the files of a database.
 func (c *catalog) isOfDatabase(name string) bool {
-	return c.policies[name].Dump != nil || slices.ContainsFunc(c.users[name], func(u user) bool {
-		data, isServer := database.Serves(&u.Spec)
-		return isServer && data.Mount == u.mount
+	if c.policies[name].Dump != nil {
+		return true
+	}
+	if c.databases == nil {
+		c.databases = database.Read(c.snap, nil)
+	}
+	return slices.ContainsFunc(c.users[name], func(u user) bool {
+		if data, isServer := database.Serves(&u.Spec); isServer && data.Mount == u.mount {
+			return true
+		}
+		isMeant := func(m *database.Misplaced) bool { return m.Mount.Target == u.mount.Target }
+		return slices.ContainsFunc(c.databases.MisplacedOf(u.Service), isMeant)
 	})
 }
 

@@ -95,6 +95,19 @@ func TestWhenAnEmptyBackupIsAProblem(t *testing.T) {
 	}
 }
 
+// Only the node's report tells that the volume is meant for a database.
+func TestEmptyBackupOfAMistypedMount(t *testing.T) {
+	c := newCluster(t, strings.Replace(keptForThreeDays, `image: db, volumes: ["data:/data"]`, `image: mysql, volumes: ["data:/var/lib/mysq"]`, 1))
+	task := *tasksWith(c.snap(), "shop_data", "n1")[0]
+	task.Status.AnonymousVolumes = "/var/lib/mysql"
+	task.Status.Files = api.VolumeFiles{Filled: "/var/lib/mysql", Empty: "/var/lib/mysq"}
+	c.commit([]api.Change{{Task: &task}}, nil)
+	c.noFiles = true
+	if c.backUp("shop_data"); c.emptyProblem() == nil {
+		t.Error("the empty backup is no problem")
+	}
+}
+
 func TestLastBackupWithFilesDoesNotExpire(t *testing.T) {
 	for name, end := range map[string]func(*cluster){
 		"files return": func(c *cluster) {
