@@ -154,6 +154,19 @@ func TestAdvice(t *testing.T) {
 	}
 }
 
+func TestVolumePageShowsWhatBackupsLack(t *testing.T) {
+	backups := []api.VolumeBackup{{ID: "b", VolumeEmpty: true}, {ID: "a", Bytes: 5, LastWithFiles: true, Warning: "a changed name"}}
+	got, err := execute("volume", map[string]any{"Data": map[string]any{
+		"Name": "db", "Backups": table[api.VolumeBackup]{Rows: backups},
+		"Copies": []volumeRow{{VolumeEntry: api.VolumeEntry{Name: "db", BackupEmpty: true, BackupWarning: "a changed link"}}},
+	}})
+	for _, want := range []string{"no files", "kept until files return", "a changed name", `empty</span><span class="note">a changed link`} {
+		if err != nil || !strings.Contains(got, want) {
+			t.Errorf("got %s, %v; want %s", got, err, want)
+		}
+	}
+}
+
 func TestVolumeTableShowsMirrors(t *testing.T) {
 	second := api.VolumeEntry{Name: "db", Node: "n2", State: api.CopyJoining, Bytes: -1, Mirror: "second copy, 40% filled"}
 	got, err := execute("volume table", []volumeRow{{second, volumeHealth(&second)}})
