@@ -200,7 +200,7 @@ func TestVolumeBackup(t *testing.T) {
 	hasInOrder(t, l.run(t, "volume", "verify", "db_data"), "db_data: backup 0123456789ab of "+at+" can be restored", "exit 0")
 	hasInOrder(t, l.run(t, "volume", "verify", "deposed"), "says nothing about the backup", "exit 1")
 	hasInOrder(t, strings.Join(strings.Fields(l.run(t, "volume", "backups", "db_data")), " "), "ID TIME AGE NODE CONTENT SIZE ADDED PAUSE STORE",
-		"0123456789ab "+at+" 1h n1 mysql dump 3.0 GiB 5.0 MiB offsite", "files 0 B 0 B 120ms offsite")
+		"0123456789ab "+at+" 1h n1 mysql dump 3.0 GiB 5.0 MiB offsite", "empty 0 B 0 B 120ms offsite")
 }
 
 func TestVolumeRemove(t *testing.T) {
