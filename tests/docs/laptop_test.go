@@ -41,15 +41,18 @@ const sshdScript = `set -e
 	usermod -p '*' root
 	/usr/sbin/sshd -f /dev/null -h /run/host_key -o AuthorizedKeysFile=/run/authorized_keys -o StrictModes=no`
 
-// blogScript makes stand-ins for the images of the blog. tests/hosts and TestAppWordPress run the real programs.
+// blogScript makes stand-ins for the images of the blog, which write into their volumes.
+// tests/hosts and TestAppWordPress run the real programs.
 const blogScript = `set -e
 	cd $(mktemp -d)
 	docker cp $(docker create traefik/whoami:v1.10):/whoami healthcheck.sh
 	cp healthcheck.sh whoami
 	cp healthcheck.sh curl
-	for image in wordpress:7 mariadb:11; do
-		tar -c . | docker import -c 'ENTRYPOINT ["/whoami"]' -c 'EXPOSE 80' -c 'ENV PATH=/' - $image
-	done
+	standIn() {
+		tar -c . | docker import -c 'ENTRYPOINT ["/whoami"]' -c 'EXPOSE 80' -c "VOLUME $2" -c "ENV PATH=/ WHOAMI_DATA=$2/$3" - $1
+	}
+	standIn wordpress:7 /var/www/html index.php
+	standIn mariadb:11 /var/lib/mysql ibdata1
 	cd`
 
 // followOnLaptop installs orch from a fresh clone as the README says, and runs the README's commands for the laptop.
@@ -90,6 +93,8 @@ func followOnLaptop(t *testing.T) {
 			step.command += " && echo cd $PWD >>" + dir + "/profile"
 		case strings.HasPrefix(step.command, "curl"):
 			step.shows = []string{"HTTP/2 200"}
+		case step.command == "orch risks":
+			step.shows = []string{"n1 data-loss blog_db is down, and its data is gone: no backup of blog_db orch risks blog --compose"}
 		}
 		step.run(t, laptop)
 		if step.command == "orch risks" { // its fixes need a store and mirrors, so tests/hosts types them

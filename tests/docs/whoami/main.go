@@ -1,6 +1,7 @@
 // Command whoami stands in for the image traefik/whoami, which the docs deploy: it
 // answers with the first lines that the original answers with. With a URL as its last argument, it prints what
-// that server answers, like curl. Under the name healthcheck.sh, it stands in for MariaDB's check.
+// that server answers, like curl. Under the name healthcheck.sh, it stands in for MariaDB's check. With WHOAMI_DATA, it
+// writes that file at its start, as a program that fills its volume.
 package main
 
 import (
@@ -20,6 +21,12 @@ func main() {
 			os.Exit(1)
 		}
 		return
+	}
+	if name := os.Getenv("WHOAMI_DATA"); name != "" {
+		if err := os.WriteFile(name, []byte("data\n"), 0o600); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
 	}
 	http.HandleFunc("/", func(w http.ResponseWriter, r *http.Request) {
 		if name := os.Getenv("WHOAMI_NAME"); name != "" {
