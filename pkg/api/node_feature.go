@@ -56,6 +56,8 @@ const (
 	FeaturePathTests NodeFeature = "path-tests"
 	// FeatureHaltHints: the node hears by gossip that a task stops with its machine, before that task has ended.
 	FeatureHaltHints NodeFeature = "halt-hints"
+	// FeatureFirewallDefaults is BypassedPort.ByDefault. An older manager drops that field from the nodes' answers.
+	FeatureFirewallDefaults NodeFeature = "firewall-defaults"
 	// FeatureEmptyBackups is VolumeBackup.VolumeEmpty and Warning in the records of backups.
 	FeatureEmptyBackups NodeFeature = "empty-backups"
 	// FeatureIsolation: the node obeys the mark in Isolations.
@@ -94,7 +96,9 @@ var featureNames = map[NodeFeature]string{
 	FeaturePathTests:     "the newer tests of paths",
 	FeatureHaltHints:     "a network for the tasks of a shutdown",
 	FeatureEmptyBackups:  "records of empty backups",
-	FeatureIsolation:     "isolated rehearsals",
+
+	FeatureFirewallDefaults: "a way to tell a firewall's rules from its default",
+	FeatureIsolation:        "isolated rehearsals",
 }
 
 // WithFeatures returns the info with the features of this version. It also sets the fields that

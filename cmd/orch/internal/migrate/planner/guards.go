@@ -102,6 +102,10 @@ func (p *planner) planAllow(open api.OpenPort, nodes []string) api.Sources {
 			p.refuse("the firewall of %s was not read, so the move could open a port (%s): try again, or upgrade that node", name, plain.Visible(a.Error))
 			continue
 		}
+		if a.Answer.Error != "" {
+			p.refuse("the firewall of %s was not read completely, so the move could open a port (%s): fix that on the node, and try again", name, plain.Visible(a.Answer.Error))
+			continue
+		}
 		at := slices.IndexFunc(a.Answer.Ports, func(b api.BypassedPort) bool { return b.OpenPort == open })
 		if at < 0 {
 			unguarded = append(unguarded, name)
@@ -116,6 +120,10 @@ func (p *planner) planAllow(open api.OpenPort, nodes []string) api.Sources {
 		return ""
 	}
 	service, number, where := open.Service, open.Port.Published, strings.Join(guarding, ", ")
+	if err := p.checkTellsDefaults(); err != nil {
+		p.refuse("%s: the firewall of %s may guard port %d, but %v", service, where, number, err)
+		return ""
+	}
 	if len(unguarded) > 0 {
 		p.refuse("%s: the firewall guards port %d on %s, but not on %s, and orch has one allow for all nodes: give the port a rule on each of them, or on none",
 			service, number, where, strings.Join(unguarded, ", "))
@@ -133,4 +141,14 @@ func (p *planner) planAllow(open api.OpenPort, nodes []string) api.Sources {
 	allow := cmp.Or(api.SourcesOf(ranges), nobody)
 	p.note("%s: port %d/%s gets allow: %s, in place of the firewall's rules on %s", service, number, open.Port.Protocol, allow, where)
 	return allow
+}
+
+// checkTellsDefaults returns an error if a node could report a firewall's default as a rule. The allow for that rule
+// would close a port that Swarm serves to all.
+func (p *planner) checkTellsDefaults() error {
+	var nodes []*api.Node
+	for i := range p.Orch.Nodes {
+		nodes = append(nodes, &p.Orch.Nodes[i])
+	}
+	return api.NeedUpgrade(nodes, api.FeatureFirewallDefaults)
 }

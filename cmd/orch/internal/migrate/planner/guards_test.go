@@ -15,6 +15,8 @@ type firewall func(api.OpenPort) *api.Bypassed
 func noRules(api.OpenPort) *api.Bypassed { return &api.Bypassed{} }
 func silent(api.OpenPort) *api.Bypassed  { return nil }
 
+func unreadable(api.OpenPort) *api.Bypassed { return &api.Bypassed{Error: "nft: timeout"} }
+
 func closedByDefault(port api.OpenPort) *api.Bypassed {
 	return &api.Bypassed{Ports: []api.BypassedPort{{OpenPort: port, ByDefault: true}}}
 }
@@ -48,6 +50,7 @@ func TestMoveKeepsAPortGuarded(t *testing.T) {
 		"only some nodes":      {ingress, [3]firewall{noRules, admits(office), noRules}, "", "guards port 15432 on n2, but not on n1, n3"},
 		"too many ranges":      {host, [3]firewall{noRules, admitsThousands, noRules}, "", "admits 5000 ranges"},
 		"a node does not tell": {ingress, [3]firewall{noRules, noRules, silent}, "", "the firewall of n3 was not read"},
+		"rules are not read":   {host, [3]firewall{noRules, unreadable, noRules}, "", "the firewall of n2 was not read"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld()
@@ -55,6 +58,7 @@ func TestMoveKeepsAPortGuarded(t *testing.T) {
 			port := PublishedPorts(w.State, Group{Stacks: []string{"shop"}})[0]
 			w.Firewalls = map[string]api.Answer[api.Bypassed]{}
 			for i, rules := range tt.nodes {
+				w.Orch.Nodes[i].Info = w.Orch.Nodes[i].Info.WithFeatures()
 				w.Firewalls[w.Orch.Nodes[i].Hostname] = api.Answer[api.Bypassed]{Answer: rules(port)}
 			}
 			move := w.plan(t, "shop")
@@ -73,5 +77,19 @@ func TestMoveKeepsAPortGuarded(t *testing.T) {
 				t.Errorf("the port counts as open: %v", isOpen)
 			}
 		})
+	}
+}
+
+// Version 0.5 reports ufw's default like a rule that admits nobody. An allow would close a port that Swarm serves to all.
+func TestMoveTakesNoAllowFromAnOlderNode(t *testing.T) {
+	w := newWorld()
+	w.service("shop_web", "s2").EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{PublishedPort: 3000, TargetPort: 3000}}}
+	port := PublishedPorts(w.State, Group{Stacks: []string{"shop"}})[0]
+	w.Firewalls = map[string]api.Answer[api.Bypassed]{}
+	for _, n := range w.Orch.Nodes {
+		w.Firewalls[n.Hostname] = api.Answer[api.Bypassed]{Answer: admits("")(port)}
+	}
+	if move := w.plan(t, "shop"); !strings.Contains(strings.Join(move.Refusals, "\n"), "upgrade n1, n2, n3 first") {
+		t.Errorf("the refusals are %q, and the notes %q", move.Refusals, move.Notes)
 	}
 }
