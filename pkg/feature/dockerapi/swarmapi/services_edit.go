@@ -40,9 +40,12 @@ func commitService(ctx context.Context, m *feature.Manager, req *api.DockerChang
 		p.LearnContents(asked.contents)
 		return serviceEdit(req, asked.pin)(p)
 	})
-	return feature.Commit(ctx, m, edit, func(plan *change.Plan) *api.DockerChanged {
-		return &api.DockerChanged{ID: string(plan.Outcomes[0].Service.ID), Warnings: slices.Concat(asked.warnings, plan.Consequences().Warnings)}
-	})
+	return feature.Commit(ctx, m, edit, func(plan *change.Plan) *api.DockerChanged { return changedBy(plan, asked.warnings) })
+}
+
+// changedBy returns the response to a change. The plan's warnings come last, because they end with its lapses.
+func changedBy(plan *change.Plan, earlier []string) *api.DockerChanged {
+	return &api.DockerChanged{ID: string(plan.Outcomes[0].Service.ID), Warnings: slices.Concat(earlier, plan.Consequences().Warnings)}
 }
 
 // nodesAnswer is what the nodes say about a service.
