@@ -82,6 +82,9 @@ func (c *catalog) loader(st staging) (api.ServiceSpec, *api.Dump, error) {
 		return api.ServiceSpec{}, nil, err
 	}
 	spec := loaderSpec(opener(c.snap, svc, st.slot, st.node), st, c.snap.Nodes[st.node])
+	if c.snap.BreaksIsolation(&spec.Task) != "" { // the loader would get no task
+		return api.ServiceSpec{}, nil, api.Errorf(api.CodeConflict, "%s: deploy it without that setting, and try again", whyWithheld(c.snap, svc))
+	}
 	for i, subpath := range c.otherSubpaths(svc, st.volume) { // their tasks start only if the node has created them
 		spec.Task.Mounts = append(spec.Task.Mounts, api.Mount{Type: api.MountVolume, Source: st.scratch, Subpath: subpath, Target: fmt.Sprint("/.orch-subpath-", i)})
 	}

@@ -69,3 +69,16 @@ func TestIsolatedRehearsalAvoidsOlderNodes(t *testing.T) {
 		t.Error("such a node may join")
 	}
 }
+
+// Such a loader would get no task, and the restore would wait for half an hour.
+func TestIsolatedRehearsalRefusesALoaderWithAWayOut(t *testing.T) {
+	c := newCluster(t, loaderFile(`image: "postgres:16", privileged: true`))
+	c.backUp("shop_data")
+	c.commit(api.Rehearsals.Put(c.snap(), api.RehearsalName, &api.Rehearsal{}))
+	c.commit(api.Isolations.Put(c.snap(), api.RehearsalName, &struct{}{}))
+	st := staging{node: "n1", volume: "shop_data", slot: 1, scratch: scratchName(c.newID(), 0), backup: &c.listed()[0]}
+	_, _, err := newCatalog(c.snap()).loader(st)
+	wantRefusal(t, err, "could call the outside with privileged")
+	c.must(c.deploy(loaderStack))
+	c.loaderOnN1()
+}
