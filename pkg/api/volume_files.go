@@ -4,7 +4,11 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 )
+
+// FilledFor is how long a node reports a volume as filled without another look. So a spool causes few reports.
+const FilledFor = 5 * time.Minute
 
 // MountPoints lists paths in a container, sorted: "/data, /srv/extra". It is a string, so that statuses can be compared.
 type MountPoints string

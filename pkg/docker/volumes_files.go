@@ -18,8 +18,6 @@ import (
 const (
 	// lookInterval separates two looks into the volumes of a task that nothing else happens to.
 	lookInterval = 5 * time.Second
-	// filledFor is how long a volume counts as filled without another look. So a spool causes few reports.
-	filledFor = 5 * time.Minute
 	// lookPatience is how long a task waits for a look. A mirror without a leader may not answer at all.
 	lookPatience = 500 * time.Millisecond
 )
@@ -129,7 +127,7 @@ func (w *fileWatch) startLook(v *taskVolumes) <-chan struct{} {
 func (v *taskVolumes) look(now time.Time) api.VolumeFiles {
 	var filled, empty []string
 	for target, dir := range v.dirs {
-		if now.Sub(v.filledAt[target]) < filledFor {
+		if now.Sub(v.filledAt[target]) < api.FilledFor {
 			filled = append(filled, target)
 			continue
 		}

@@ -109,7 +109,12 @@ func (c *catalog) planRecord(b *api.VolumeBackup, of *volumeCopy) ([]api.Change,
 	if !recordsEmptiness(c.snap) {
 		stored.VolumeEmpty, stored.Warning = false, ""
 	}
+	grace, err := c.planGrace(previous, b)
+	if err != nil {
+		return nil, err
+	}
 	changes, err := backupRecords.Put(c.snap, b.ID, &stored)
+	changes = append(changes, grace...)
 	if err != nil || previous == nil || previous.Pinned {
 		return changes, err
 	}

@@ -87,8 +87,39 @@ func (c *catalog) worryingBackup(one *volumeCopy) *api.VolumeBackup {
 	return b
 }
 
+// planGrace gives the last backup with files a whole keep from the return of files on. The new files may be only one
+// upload, or a new database, and the user must have time to restore the old ones. previous, the backup before next, may be nil.
+func (c *catalog) planGrace(previous, next *api.VolumeBackup) ([]api.Change, error) {
+	if previous == nil || next.HadNoFiles() {
+		return nil, nil
+	}
+	kept := volume.LastWithFiles(c.snap, previous)
+	if !slices.Contains(c.lastWithFiles(next.Volume), kept) || kept.Pinned || kept.Imported {
+		return nil, nil
+	}
+	longer := *kept
+	longer.Keep = max(kept.Keep, next.At.Sub(kept.At).Round(time.Second)+c.policies[next.Volume].Keep)
+	longer.Thinned = 0
+	return backupRecords.Put(c.snap, kept.ID, &longer)
+}
+
 // filesPause is the least time between an empty backup and the extra one that follows the return of files.
 const filesPause = 30 * time.Second
+
+// pauseAfter returns the least time between an empty backup and an extra one. If the backup just before was empty too,
+// the node may be reporting files that are gone. The next backup then waits for a fresh report.
+func (c *catalog) pauseAfter(b *api.VolumeBackup) time.Duration {
+	var previous *api.VolumeBackup
+	for _, o := range c.backups[b.Volume] {
+		if volume.SameSeries(o, b) && o.At.Before(b.At) {
+			previous = o
+		}
+	}
+	if previous != nil && previous.HadNoFiles() && b.At.Sub(previous.At) < 2*api.FilledFor {
+		return api.FilledFor + filesPause
+	}
+	return filesPause
+}
 
 // hasFilesAgain reports whether a copy's empty backup is a problem, and its node has reported files since. A new
 // backup then ends the problem. A dump waits for its time: the files may be those of a new database.
@@ -97,7 +128,7 @@ func (c *catalog) hasFilesAgain(one *copyStatus, now time.Time) bool {
 	if b == nil || !b.VolumeEmpty || b.Dump != "" {
 		return false
 	}
-	if one.Backup.Failures > 0 || now.Sub(one.Backup.Succeeded) < filesPause {
+	if one.Backup.Failures > 0 || now.Sub(one.Backup.Succeeded) < c.pauseAfter(b) {
 		return false
 	}
 	for _, t := range tasksWith(c.snap, one.volume, one.node) {

@@ -112,7 +112,7 @@ func TestLastBackupWithFilesDoesNotExpire(t *testing.T) {
 	for name, end := range map[string]func(*cluster){
 		"files return": func(c *cluster) {
 			c.noFiles = false
-			c.backUpNow("shop_data")
+			c.backUpEach(day, 5, "shop_data")
 		},
 		"it is accepted": func(c *cluster) { c.must(c.deploy(accepting(keptForThreeDays))) },
 	} {
@@ -132,6 +132,22 @@ func TestLastBackupWithFilesDoesNotExpire(t *testing.T) {
 				t.Error("the backup has not expired")
 			}
 		})
+	}
+}
+
+// The first new file may be one upload, or a new database in the corrected mount. The old files must outlast it.
+func TestLastBackupWithFilesOutlastsTheirReturn(t *testing.T) {
+	for _, file := range []string{keptForThreeDays, withPolicy("every: 1h, keep: 3d, thin: {daily: 1d}")} {
+		c := newCluster(t, file)
+		c.backUpEach(time.Minute, 2, "shop_data")
+		withFiles := c.listed()[1]
+		c.noFiles = true
+		c.backUpEach(time.Hour, 5*24, "shop_data")
+		c.noFiles = false
+		c.backUpEach(time.Hour, 2*24, "shop_data")
+		if c.prune(); c.listed()[0].ID != withFiles.ID {
+			t.Errorf("the backup has expired within two days:%s", file)
+		}
 	}
 }
 
@@ -193,6 +209,14 @@ func TestReturnOfFilesMakesABackupDue(t *testing.T) {
 	task.Status.Files.Filled = "/var/lib/postgresql/data"
 	if c.commit([]api.Change{{Task: &task}}, nil); !isDue() {
 		t.Error("no backup is due with files")
+	}
+
+	// A node goes on reporting files for some minutes after their deletion. Each backup may pause the service.
+	if c.backUpEach(time.Minute, 1, "shop_data"); isDue() {
+		t.Error("the same report makes a second backup due")
+	}
+	if c.now = c.now.Add(5 * time.Minute); !isDue() {
+		t.Error("no backup is due with a fresh report")
 	}
 }
 
