@@ -140,6 +140,9 @@ func (in *installation) findRoute() error {
 	filled := map[string]bool{}
 	for name, dir := range in.dirs {
 		empty, err := in.on.Empty(dir)
+		if name == in.Staged && errors.Is(err, fs.ErrNotExist) {
+			return api.Errorf(api.CodeConflict, "volume %s has no content yet. If it gets the files of a former mirror, wait until they are copied, and start again", name)
+		}
 		if err != nil {
 			return err
 		}

@@ -137,6 +137,15 @@ func TestInstallRefusalsChangeNothing(t *testing.T) {
 	}
 }
 
+// The copy of a former mirror is listed as a volume while its files are still on their way there.
+func TestInstallOfUnfinishedContent(t *testing.T) {
+	w, e, req := installable(t)
+	dir := e.dir(req.Volumes[2].Staged)
+	succeed(t, os.Rename(dir, dir+".unfinished"))
+	_, err := w.installVolumes(t.Context(), req)
+	wantRefusal(t, err, api.CodeConflict, "has no content yet")
+}
+
 // A refusal would let the tasks start with one new and one old volume.
 func TestNoRefusalAfterAnExchange(t *testing.T) {
 	w, e, req := installable(t)
