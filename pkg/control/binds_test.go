@@ -92,6 +92,14 @@ func TestBindsAreCreated(t *testing.T) {
 			}
 		}
 	}
+	pause := &api.UpdateNodeRequest{Node: leader.node.Hostname, Availability: api.AvailabilityPause}
+	if _, err := rpc.Do(deadline(t), leader.client, api.CallUpdateNode, pause); err != nil {
+		t.Fatal(err)
+	}
+	err := deploy(free, "/other", "/other")
+	if err == nil || !strings.Contains(err.Error(), "add node.hostname==") || strings.Contains(err.Error(), "=="+pause.Node+" ") {
+		t.Errorf("the advice must name a node that takes tasks: %v", err)
+	}
 }
 
 func TestVanishedDirectoryOfADatabaseIsNotCreated(t *testing.T) {

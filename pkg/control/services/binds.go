@@ -80,6 +80,12 @@ func (s *Server) howToMount(ctx context.Context, nodes []*api.Node, mayCreate bo
 	if !mayCreate || len(nodes) == 0 {
 		return "create it there, or use a volume"
 	}
+	isClosed := func(n *api.Node) bool {
+		return n.Availability == api.AvailabilityPause || n.Availability == api.AvailabilityDrain
+	}
+	if active := slices.DeleteFunc(slices.Clone(nodes), isClosed); len(active) > 0 {
+		nodes = active
+	}
 	beside := s.BesideCaller(ctx)
 	node := nodes[max(0, slices.IndexFunc(nodes, func(n *api.Node) bool { return n.ID == beside }))]
 	return fmt.Sprintf("use a volume, or keep the service on one node, where orch then creates the path: add node.hostname==%s to deploy.placement.constraints", node.Hostname)
