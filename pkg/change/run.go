@@ -24,7 +24,7 @@ func (e Run) apply(p *Plan) error {
 	next.Spec.Task.Attended.Stack, next.Spec.Task.Attended.Session = svc.Stack, e.Session
 	next.Spec.Task.Attended.Session.At = p.in.Now
 	if other := database.Read(p.after, nil).Beside(next); other != nil {
-		return api.Errorf(api.CodeConflict, "this run would start a second database server on %v, which %s uses: that destroys the data. "+
+		return api.Errorf(api.CodeConflict, "this run would start a second database server with %v, which %s has mounted: two servers on one directory destroy the data. "+
 			"Give a command, such as a client or a shell, or use `orch exec`. For a repair, first stop the server with `orch service scale %s=0`",
 			other.Directory, p.after.TaskName(other.Task), other.Task.ServiceName)
 	}

@@ -55,6 +55,14 @@ func TestForecast(t *testing.T) {
 			"n1 and n2 | no-backup | blog_db loses its data: no backup of blog_db | `orch risks blog --compose`",
 			"n1 | restart | blog_db is down until it has started on n2",
 		}},
+		"a mirror whose backups have ended": {file: mirrored, then: func(c *cluster) { c.backUp(5 * time.Hour) }, want: []string{
+			"n1 and n2 | no-backup | blog_db loses the last 5h of blog_db, and no further backup is scheduled | `orch risks blog --compose`",
+			"n1 | restart | blog_db is down until it has started on n2",
+		}},
+		"a mirror with an empty backup": {file: mirrored, then: (*cluster).backUpNothing, want: []string{
+			"n1 and n2 | no-backup | blog_db loses its data: the last backup of blog_db is empty | if it should have files, check the path at which it is mounted",
+			"n1 | restart | blog_db is down until it has started on n2",
+		}},
 		"a resync": {file: mirrored, then: (*cluster).resync, want: []string{
 			"n1 | data-loss | blog_db is down, and its data is gone: no backup of blog_db | wait for the copy on n2 (0%)",
 		}},

@@ -6,6 +6,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/network"
+	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
@@ -59,15 +60,19 @@ func missingBackups(in Input) (risks []api.Risk) {
 				continue
 			}
 			last := records.BackupOf(v.Current(1))
-			if last != nil && !last.IsEmpty() {
+			hasBackup := last != nil && !last.IsEmpty()
+			if hasBackup && v.Policy != nil {
 				continue
 			}
 			r := riskOf(svc, api.RiskNoBackup, "loses its data: no backup of "+m.Volume, overrideFix(svc))
 			r.Volume, r.IfLost = m.Volume, m.Primary.Hostname+" and "+m.Second.Hostname
-			if last != nil {
-				r.Then = "loses its data: " + withoutFiles(in, last)
+			switch {
+			case hasBackup:
+				r.Then = svc.Spec.Name + " loses the last " + overview.Duration(in.Now.Sub(last.At)) + " of " + m.Volume + ", and no further backup is scheduled"
+			case last != nil:
+				r.Then = svc.Spec.Name + " loses its data: " + withoutFiles(in, last)
 				r.Fix = "if it should have files, check the path at which it is mounted"
-			} else if v.Policy != nil {
+			case v.Policy != nil:
 				r.Fix, r.Passing = "wait for the first one, or `orch volume backup "+m.Volume+"`", true
 			}
 			risks = append(risks, *r)

@@ -214,7 +214,7 @@ var rules = map[string]rule{
 	// The libraries of the command line.
 	"cmd/orch/internal/addresscmd": {ours: append(commandLine("cli", "cliflag", "filter", "fit", "humanize", "table"), "pkg/api"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/rebootcmd":  {ours: append(commandLine("cli", "humanize", "remote", "retry", "terminal", "upgrade"), "pkg/api", "pkg/overview", "pkg/plain", "pkg/reboot", "pkg/rpc"), outside: []string{"github.com/spf13"}},
-	"cmd/orch/internal/riskcmd":    {ours: append(commandLine("cli", "table"), "pkg/api", "pkg/overview", "pkg/plain", "pkg/rpc"), outside: []string{"github.com/spf13"}},
+	"cmd/orch/internal/riskcmd":    {ours: append(commandLine("cli", "stackfiles", "table"), "pkg/api", "pkg/overview", "pkg/plain", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/rangefile":  {ours: []string{"pkg/api", "pkg/input"}},
 	"cmd/orch/internal/rulecmd":    {ours: append(commandLine("cli", "filter", "humanize", "rangefile", "table", "terminal"), "pkg/api", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/attach":     {ours: append(commandLine("cli", "terminal"), "pkg/api", "pkg/resume", "pkg/rpc"), outside: []string{"github.com/spf13", "golang.org/x/term"}},

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
+	"github.com/orch-dev/orch/cmd/orch/internal/stackfiles"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
@@ -76,8 +77,14 @@ func printOverride(cmd *cobra.Command, c *cli.Daemon, stack string) error {
 	if err != nil {
 		return err
 	}
-	_, err = io.WriteString(cmd.OutOrStdout(), override.YAML)
+	_, err = io.WriteString(cmd.OutOrStdout(), withOwnFiles(override.YAML))
 	return err
+}
+
+// withOwnFiles names this directory's compose files in the file's advice. The cluster knows only the usual name.
+func withOwnFiles(text string) string {
+	const usual = "compose.yaml:safe.yaml"
+	return strings.Replace(text, "COMPOSE_FILE="+usual, "COMPOSE_FILE="+cmp.Or(stackfiles.ListWith("safe.yaml"), usual), 1)
 }
 
 func (f *flags) list(cmd *cobra.Command, c *cli.Daemon, req *api.RisksRequest) error {
