@@ -83,5 +83,8 @@ func printSurvey(out io.Writer, s *api.Survey) {
 		}
 		fmt.Fprintf(out, "%s (%s) %s, and will no longer be a member.\n", m.Name, m.Addr, state)
 	}
+	for _, database := range s.Databases {
+		fmt.Fprintf(out, "The %s. With --abandon-volumes, it starts on any node without the files.\n", database)
+	}
 	fmt.Fprintln(out)
 }

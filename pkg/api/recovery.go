@@ -90,6 +90,8 @@ type Survey struct {
 	Objection string            `json:"objection,omitempty"` // why not to recover; empty: no objection
 	Volumes   []VolumeCopy      `json:"volumes,omitempty"`   // whose current copy is on another manager
 	Mirrors   []MirrorAdvice    `json:"mirrors,omitempty"`   // for those with a copy on another manager
+	// Databases describes those that another manager has outside named volumes, each with its way out.
+	Databases []string `json:"databases,omitempty"`
 }
 
 // Gone reports whether the recovery would remove the node: it is one of the other managers.

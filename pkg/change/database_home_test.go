@@ -201,3 +201,66 @@ func TestServerWaitsForARun(t *testing.T) {
 		}
 	}
 }
+
+// A repair must find the files of its service.
+func TestRunGoesToThePath(t *testing.T) {
+	c := newCluster(t, 3, 1)
+	c.do(availability("n1", api.AvailabilityPause), availability("n2", api.AvailabilityPause))
+	c.do(c.databases(postgres("db", "/srv/db")))
+	c.do(availability("n1", api.AvailabilityActive), availability("n2", api.AvailabilityActive))
+	c.do(scaleDB(0))
+	c.startAtOnce(runDB("", "postgres --single"))
+	if live := c.live(); len(live) != 1 || !strings.HasSuffix(live[0], " on n3") {
+		t.Errorf("the files are on n3: %q", live)
+	}
+}
+
+// A service that gets a new name stays with its path. Its old name then has no claim to an older node.
+func TestRenamedDatabaseKeepsItsNode(t *testing.T) {
+	c := newCluster(t, 3, 1)
+	deploy := func(service string) {
+		d := c.databases(service)
+		d.Prune = true
+		c.do(d)
+	}
+	deploy(postgres("db", "/srv/db", "deploy: {placement: {constraints: [node.hostname==n3]}}"))
+	deploy(postgres("pg", "/srv/db"))
+	c.wantLive("shop_pg.1 postgres:17 on n3")
+	deploy(postgres("pg", "/srv/db", "deploy: {placement: {constraints: [node.hostname==n2]}}"))
+	deploy(postgres("db", "/srv/db"))
+	c.wantLive("shop_db.1 postgres:17 on n2")
+}
+
+// --abandon-volumes gives up both, so the refusal must name both.
+func TestRemovalNamesVolumesAndPaths(t *testing.T) {
+	c := newCluster(t, 1, 1)
+	c.do(c.databases(postgres("db", "/srv/db"), "web: {image: web, volumes: ['data:/srv']}"))
+	c.lose("n1")
+	if refusal := c.refusal(change.RemoveNode{Node: "n1"}); !strings.Contains(refusal, "shop_data") || !strings.Contains(refusal, "/srv/db") {
+		t.Errorf("the refusal: %s", refusal)
+	}
+}
+
+// Only a deploy gives a service and its sidecars the same constraints.
+func TestWayOutWithSidecars(t *testing.T) {
+	for _, services := range []func(placement string) []string{
+		func(placement string) []string {
+			return []string{"vpn: {image: vpn}", postgres("db", "/srv/db", "network_mode: 'service:vpn'", placement)}
+		},
+		func(placement string) []string {
+			return []string{"stats: {image: stats, network_mode: 'service:db'}", postgres("db", "/srv/db", placement)}
+		},
+	} {
+		c := newCluster(t, 3, 1)
+		c.do(c.databases(services("deploy: {placement: {constraints: [node.hostname==n1]}}")...))
+		c.lose("n1")
+		if advice := c.refusal(change.RemoveNode{Node: "n1"}); advisedUpdate.MatchString(advice) {
+			c.followWayOut(advice, "n3")
+		} else if strings.Contains(advice, "node.hostname==NODE") {
+			c.do(c.databases(services("deploy: {placement: {constraints: [node.hostname==n3]}}")...))
+		}
+		if live := c.live(); len(live) != 2 || !strings.HasSuffix(live[0], " on n3") || !strings.HasSuffix(live[1], " on n3") {
+			t.Errorf("after the way out: %q", live)
+		}
+	}
+}

@@ -124,14 +124,19 @@ func (p *Plan) emptyPlaces() (lapses []Lapse) {
 		if old == nil {
 			continue
 		}
-		move, relocated := database.Relocated(old, next)
+		move, relocated := database.Relocated(p.in.Snapshot, old, next)
 		if !relocated {
 			continue
 		}
-		cause := fmt.Sprintf("another directory for its database, %s instead of %s", move.To, move.From)
+		cause := fmt.Sprintf("another directory for its database, %s instead of %s", move.To, move.Origin())
 		what := "service " + next.Spec.Name + " gets " + cause
 		lapse := Lapse{Kind: api.KindService, Name: next.Spec.Name, Stack: next.Stack, Cause: "it has " + cause, Do: wayBack(old, next, move)}
-		switch hasFiles, known := p.contents.HasFiles(p.in.Snapshot, move.To); {
+		hasFiles, known := p.contents.HasFiles(p.in.Snapshot, move.To)
+		mayFindAnonymous := move.To == database.Place{} && p.returns(old, next)
+		switch {
+		case mayFindAnonymous:
+			lapse.State, lapse.Why = "may start empty", what+". The database starts empty, unless its node still has an anonymous volume with its earlier files"
+			lapses = append(lapses, lapse)
 		case known && !hasFiles:
 			lapse.State, lapse.Why = "starts empty", what+". The database starts empty"
 			lapses = append(lapses, lapse)
@@ -157,7 +162,7 @@ func (p *Plan) renamedServer(next *api.Service) *api.Service {
 		if !database.Succeeds(&old.Spec, &next.Spec) {
 			continue
 		}
-		if _, relocated := database.Relocated(old, next); !relocated {
+		if _, relocated := database.Relocated(p.in.Snapshot, old, next); !relocated {
 			return nil // it keeps the files under its new name
 		}
 		if !p.hasHeir(old) {
@@ -170,7 +175,7 @@ func (p *Plan) renamedServer(next *api.Service) *api.Service {
 // hasHeir reports whether another service of the stack takes over a server's directory.
 func (p *Plan) hasHeir(old *api.Service) bool {
 	return slices.ContainsFunc(find.Services(p.after, old.Stack), func(svc *api.Service) bool {
-		_, relocated := database.Relocated(old, svc)
+		_, relocated := database.Relocated(p.in.Snapshot, old, svc)
 		return svc.ID != old.ID && database.IsServer(&svc.Spec) && !relocated
 	})
 }
@@ -186,16 +191,24 @@ func (p *Plan) returns(old, next *api.Service) bool {
 	}
 	previous := *old
 	previous.Spec = *old.Previous
-	_, differs := database.Relocated(&previous, next)
+	_, differs := database.RelocatedBySpec(&previous, next)
 	return !differs
 }
 
 // wayBack says how a database gets its old files again.
 func wayBack(old, next *api.Service, move database.Relocation) string {
+	canRollBack := old.ID == next.ID && !next.Update.IsRollback()
+	if home := move.Anonymous; home != nil {
+		where := fmt.Sprintf("the anonymous volume at %s on %s", home.Path, home.Hostname)
+		if canRollBack {
+			return fmt.Sprintf("The old files stay in %s, and `orch service rollback %s` returns to them", where, next.Spec.Name)
+		}
+		return fmt.Sprintf("The old files are in %s, which is removed three days after the service %s: copy them", where, old.Spec.Name)
+	}
 	switch {
 	case move.From == database.Place{}:
 		return "The old files are in no named volume: load a dump of them"
-	case old.ID == next.ID && !next.Update.IsRollback():
+	case canRollBack:
 		return fmt.Sprintf("The old files stay, and `orch service rollback %s` returns to them", next.Spec.Name)
 	}
 	return fmt.Sprintf("The old files stay: to use them, deploy the service with %s again", move.From)

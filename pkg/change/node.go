@@ -88,11 +88,11 @@ func (e RemoveNode) apply(p *Plan) error {
 // planDeparture applies the fate to all data that only a leaving node has.
 func planDeparture(snap *api.Snapshot, node *api.Node, fate api.VolumeFate) ([]api.Change, error) {
 	volumes, err := volume.PlanDeparture(snap, node, fate)
-	if err != nil {
-		return nil, err
+	homes, homesErr := database.PlanDeparture(snap, node, fate)
+	if api.CodeOf(err) == api.CodeDataLoss && homesErr != nil { // --abandon-volumes would give up both
+		return nil, api.Errorf(api.CodeDataLoss, "%v.\n%v", err, homesErr)
 	}
-	homes, err := database.PlanDeparture(snap, node, fate)
-	return append(homes, volumes...), err
+	return append(homes, volumes...), cmp.Or(err, homesErr)
 }
 
 func checkNodeUpdate(req *api.UpdateNodeRequest) error {

@@ -23,6 +23,11 @@ func (e Run) apply(p *Plan) error {
 	next := &api.Service{ID: id, Spec: runSpec(&svc.Spec, id, &e.Run)}
 	next.Spec.Task.Attended.Stack, next.Spec.Task.Attended.Session = svc.Stack, e.Session
 	next.Spec.Task.Attended.Session.At = p.in.Now
+	if home := database.HomeOf(p.after, svc, 1); home != nil && home.Owner == "" { // other nodes have other files in that path
+		placement := &next.Spec.Placement
+		onHome := api.Constraint{Key: "node.hostname", Op: api.OpEqual, Value: home.Hostname}
+		placement.Constraints = changedConstraints(placement.Constraints, []api.Constraint{onHome}, nil)
+	}
 	if other := database.Read(p.after, nil).Beside(next); other != nil {
 		return api.Errorf(api.CodeConflict, "this run would start a second database server with %v, which %s has mounted: two servers on one directory destroy the data. "+
 			"Give a command, such as a client or a shell, or use `orch exec`. For a repair, first stop the server with `orch service scale %s=0`",

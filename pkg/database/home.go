@@ -24,7 +24,9 @@ type Home struct {
 	// Abandoned is set once the user has given the files up with their node.
 	Abandoned bool `json:"abandoned,omitempty"`
 
-	service *api.Service // set by HomeOf
+	// homesOf sets these fields.
+	service *api.Service
+	snap    *api.Snapshot
 }
 
 // homeRecords has the homes by the names of their services.
@@ -40,53 +42,78 @@ func storedHomes(snap *api.Snapshot, service string) []Home {
 
 // HomeOf returns the home that a slot's next task waits for, or nil.
 func HomeOf(snap *api.Snapshot, svc *api.Service, slot int) *Home {
-	for _, h := range storedHomes(snap, svc.Spec.Name) {
-		h.service = svc
-		if (h.Slot == 0 || h.Slot == slot) && h.binds(snap) {
-			return &h
+	for _, h := range homesOf(snap, svc) {
+		if h.Slot == 0 || h.Slot == slot {
+			return h
 		}
 	}
 	return nil
 }
 
-// HomesOn returns the homes on the selected nodes for which tasks wait, by the names of their services.
-func HomesOn(snap *api.Snapshot, selected func(api.NodeID) bool) (homes []Home) {
-	for _, name := range api.SortedKeys(homeRecords.Encoded(snap)) {
-		svc := snap.ServiceByName(name)
-		for _, h := range storedHomes(snap, name) {
-			h.service = svc
-			if svc != nil && selected(h.Node) && h.binds(snap) {
-				homes = append(homes, h)
-			}
+// homesOf returns the homes for which a service's tasks wait.
+func homesOf(snap *api.Snapshot, svc *api.Service) (homes []*Home) {
+	stored := storedHomes(snap, svc.Spec.Name)
+	if stored == nil {
+		stored = inheritedHome(snap, svc)
+	}
+	for _, h := range stored {
+		h.service, h.snap = svc, snap
+		if h.binds() {
+			homes = append(homes, &h)
 		}
 	}
 	return homes
 }
 
+// inheritedHome returns the home that a removed service has left in a service's path, as after a new name. It returns
+// none on a node that does not suit the service.
+func inheritedHome(snap *api.Snapshot, svc *api.Service) []Home {
+	records := homeRecords.Encoded(snap)
+	if len(records) == 0 {
+		return nil
+	}
+	path := ownPath(snap, svc)
+	if path == "" {
+		return nil
+	}
+	for _, name := range api.SortedKeys(records) {
+		for _, h := range storedHomes(snap, name) {
+			node := snap.Nodes[h.Node]
+			if h.Owner != "" || h.Path != path || node == nil {
+				continue
+			}
+			if _, unmet := svc.Spec.Placement.Unmet(node); !unmet && snap.ServiceByName(name) == nil {
+				return []Home{h}
+			}
+		}
+	}
+	return nil
+}
+
 // binds reports whether the service, as it is now, needs the files.
-func (h *Home) binds(snap *api.Snapshot) bool {
+func (h *Home) binds() bool {
 	svc := h.service
-	if h.Abandoned || h.isLeft(snap) {
+	if h.Abandoned || h.isLeft() {
 		return false
 	}
 	if h.Owner == "" {
-		return ownPath(snap, svc) != ""
+		return ownPath(h.snap, svc) != ""
 	}
 	return h.Owner == svc.ID && !mountsOver(&svc.Spec.Task, h.Path)
 }
 
 // isLeft reports whether the user has chosen another node: the constraints name it, or their label has moved to it.
 // It is no choice if a node only remains, as after the removal or the demotion of the home.
-func (h *Home) isLeft(snap *api.Snapshot) bool {
+func (h *Home) isLeft() bool {
 	placement := h.service.Spec.Placement
-	suitable := (&State{snap: snap}).suitable(&h.service.Spec)
+	suitable := (&State{snap: h.snap}).suitable(&h.service.Spec)
 	if len(suitable) != 1 || suitable[0] == h.Node {
 		return false
 	}
 	if slices.ContainsFunc(placement.Constraints, namesNode) {
 		return true
 	}
-	home := snap.Nodes[h.Node]
+	home := h.snap.Nodes[h.Node]
 	if home == nil {
 		return false
 	}
@@ -132,6 +159,10 @@ func (h *Home) WayOut() string {
 	if h.Owner != "" {
 		return "a named volume at " + h.Path + " frees it from that node. It then has an empty database, unless you copy the files as `orch doctor` says"
 	}
+	if h.sharesNetwork() { // `orch service update` would change the constraints of only one service
+		return "copy the files to that path on another node, make node.hostname==NODE the only constraint of " + spec.Name +
+			" and of the services that share its network, and deploy"
+	}
 	command := []string{"orch service update"}
 	for _, c := range spec.Placement.Constraints {
 		command = append(command, "--constraint-rm "+c.String())
@@ -145,4 +176,11 @@ func (h *Home) WayOut() string {
 		advice += ". `orch why` then says how its named volumes get there"
 	}
 	return advice
+}
+
+// sharesNetwork reports whether the service is a sidecar, or has one.
+func (h *Home) sharesNetwork() bool {
+	spec := &h.service.Spec
+	isSidecar := func(other *api.Service) bool { return other.Spec.Task.NetworkMode.Owner() == spec.Name }
+	return spec.Task.NetworkMode.Owner() != "" || slices.ContainsFunc(api.Sorted(h.snap.Services), isSidecar)
 }

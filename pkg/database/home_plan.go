@@ -10,10 +10,25 @@ import (
 
 // PlanHomes is the leader's planner. It records where databases are ready, and forgets files that nothing can return to.
 func PlanHomes(snap *api.Snapshot) (changes []api.Change) {
-	stored, tasks := homeRecords.Encoded(snap), map[string][]*api.Task{}
-	for name := range stored {
-		tasks[name] = nil
+	homes := map[string][]Home{}
+	for name := range homeRecords.Encoded(snap) {
+		homes[name] = storedHomes(snap, name)
 	}
+	for name, tasks := range tasksWithNews(snap) {
+		for _, t := range tasks {
+			homes[name] = followTask(snap, homes[name], t)
+		}
+	}
+	used := usedPaths(snap, homes)
+	for _, name := range api.SortedKeys(homes) {
+		changes = append(changes, putHomes(snap, name, withoutGone(snap, name, homes[name], used))...)
+	}
+	return changes
+}
+
+// tasksWithNews returns the tasks that may change homes, by the names of their services and oldest first.
+func tasksWithNews(snap *api.Snapshot) map[string][]*api.Task {
+	stored, tasks := homeRecords.Encoded(snap), map[string][]*api.Task{}
 	for _, t := range snap.Tasks {
 		if len(t.Spec.Mounts) == 0 || !hasBeenReady(t) {
 			continue
@@ -22,21 +37,30 @@ func PlanHomes(snap *api.Snapshot) (changes []api.Change) {
 		if svc == nil || snap.Nodes[t.NodeID] == nil {
 			continue
 		}
-		// An ended task may be older than the record. It counts only for a state from before the records.
-		isNews := t.Status.State == api.TaskRunning || stored[svc.Spec.Name] == nil && !t.Status.Removed
-		if isNews && (stored[svc.Spec.Name] != nil || homeOfTask(snap, svc, t) != nil) {
-			tasks[svc.Spec.Name] = append(tasks[svc.Spec.Name], t)
+		name := svc.Spec.Name
+		if stored[name] == nil && !t.Status.Removed && homeOfTask(snap, svc, t) != nil {
+			tasks[name] = append(tasks[name], t) // also an ended one, for a state from before the records
+		} else if stored[name] != nil && t.Status.State == api.TaskRunning {
+			tasks[name] = append(tasks[name], t)
 		}
 	}
-	for _, name := range api.SortedKeys(tasks) {
-		homes := storedHomes(snap, name)
+	for name := range tasks {
+		if stored[name] == nil { // a later task may have ended the home
+			tasks[name] = slices.DeleteFunc(tasks[name], func(t *api.Task) bool { return hasReadySuccessor(snap, t) })
+		}
 		slices.SortFunc(tasks[name], (*api.Task).CompareAge)
-		for _, t := range tasks[name] {
-			homes = followTask(snap, homes, t)
-		}
-		changes = append(changes, putHomes(snap, name, withoutGone(snap, name, homes))...)
 	}
-	return changes
+	return tasks
+}
+
+// hasReadySuccessor reports whether a later task of a task's slot has been ready.
+func hasReadySuccessor(snap *api.Snapshot, t *api.Task) bool {
+	for _, other := range snap.Tasks {
+		if slotOf(other) == slotOf(t) && hasBeenReady(other) && other.CompareAge(t) > 0 {
+			return true
+		}
+	}
+	return false
 }
 
 func hasBeenReady(t *api.Task) bool {
@@ -69,7 +93,9 @@ func followTask(snap *api.Snapshot, homes []Home, t *api.Task) []Home {
 	next := homeOfTask(snap, snap.Services[t.ServiceID], t)
 	if next == nil {
 		// A path keeps its home, because the server may only be paused for a repair.
-		isEnded := func(h Home) bool { return h.Slot == t.Slot && !t.Status.AnonymousData().Has(h.Path) }
+		isEnded := func(h Home) bool {
+			return h.Slot == t.Slot && (!t.Status.AnonymousData().Has(h.Path) || hasLeft(t, h.Path))
+		}
 		return slices.DeleteFunc(homes, isEnded)
 	}
 	isReplaced := func(h Home) bool { return h.Slot == next.Slot || h.Slot == t.Slot || h.Slot == 0 }
@@ -78,13 +104,34 @@ func followTask(snap *api.Snapshot, homes []Home, t *api.Task) []Home {
 	return homes
 }
 
-// withoutGone leaves out the anonymous volumes of removed services, and their paths on removed nodes.
-func withoutGone(snap *api.Snapshot, service string, homes []Home) []Home {
+// nodePath is a path on one node.
+type nodePath struct {
+	node api.NodeID
+	path string
+}
+
+// usedPaths returns the paths that are homes of existing services.
+func usedPaths(snap *api.Snapshot, homes map[string][]Home) map[nodePath]bool {
+	used := map[nodePath]bool{}
+	for _, svc := range snap.Services {
+		for _, h := range homes[svc.Spec.Name] {
+			if h.Owner == "" {
+				used[nodePath{h.Node, h.Path}] = true
+			}
+		}
+	}
+	return used
+}
+
+// withoutGone leaves out the anonymous volumes of removed services. It also leaves out their paths, if the node is
+// removed or another service has taken the path over.
+func withoutGone(snap *api.Snapshot, service string, homes []Home, used map[nodePath]bool) []Home {
 	return slices.DeleteFunc(homes, func(h Home) bool {
 		if h.Owner != "" {
 			return snap.Services[h.Owner] == nil
 		}
-		return snap.Nodes[h.Node] == nil && snap.ServiceByName(service) == nil
+		isOver := snap.Nodes[h.Node] == nil || used[nodePath{h.Node, h.Path}]
+		return isOver && snap.ServiceByName(service) == nil
 	})
 }
 
@@ -108,6 +155,18 @@ func PlanAbandon(snap *api.Snapshot, gone func(api.NodeID) bool) (changes []api.
 	return changes
 }
 
+// LostWith describes the databases that only the selected nodes have, each with its way out.
+func LostWith(snap *api.Snapshot, gone func(api.NodeID) bool) (lost []string) {
+	for _, svc := range api.Sorted(snap.Services) {
+		for _, h := range homesOf(snap, svc) {
+			if gone(h.Node) {
+				lost = append(lost, fmt.Sprintf("service %s has %v only on %s: %s", svc.Spec.Name, h, h.Hostname, h.WayOut()))
+			}
+		}
+	}
+	return lost
+}
+
 // PlanDeparture applies the fate to the homes on a node that is to leave. It returns an error if the fate does not allow
 // their loss.
 func PlanDeparture(snap *api.Snapshot, node *api.Node, fate api.VolumeFate) ([]api.Change, error) {
@@ -115,10 +174,7 @@ func PlanDeparture(snap *api.Snapshot, node *api.Node, fate api.VolumeFate) ([]a
 	if fate == api.VolumesAbandoned {
 		return PlanAbandon(snap, leaves), nil
 	}
-	var lost []string
-	for _, h := range HomesOn(snap, leaves) {
-		lost = append(lost, fmt.Sprintf("service %s has %v only on %s: %s", h.service.Spec.Name, &h, node.Hostname, h.WayOut()))
-	}
+	lost := LostWith(snap, leaves)
 	if len(lost) == 0 || fate == api.VolumesAwaited {
 		return nil, nil
 	}

@@ -20,7 +20,14 @@ var (
 	nearData = regexp.MustCompile(`^/(var/lib|data|bitnami)(/|$)`)
 	// readsPGData matches the images of PostgreSQL and of its extensions.
 	readsPGData = regexp.MustCompile(`postg|pgvector|timescale`)
+	// namesSettings matches the options with which MongoDB reads a file of settings.
+	namesSettings = regexp.MustCompile(`(^|\s)(--config|-f)[= ]`)
+	// serverWords are in each name that serverImage or readsPGData matches. A search for them is much faster.
+	serverWords = []string{"mysql", "mariadb", "percona", "postg", "pgvector", "timescale", "mongo"}
 )
+
+// mongoDir is also the home directory in MongoDB's image, so its shell writes files there.
+const mongoDir = "/data/db"
 
 // Misplaced is a database whose files are outside the volume or the path that its user has given it.
 type Misplaced struct {
@@ -38,7 +45,7 @@ type Misplaced struct {
 // MisplacedIn judges a task by what its node has reported. It returns nil if the task is no database, if its files
 // are in the right place, or if it has no mount for them: such a database is not meant to last.
 func MisplacedIn(t *api.Task) *Misplaced {
-	if len(t.Spec.Mounts) == 0 || t.Spec.Attended != nil || !mayBeMisplaced(t) {
+	if !mayBeMisplaced(t) || !runsServer(&t.Spec) {
 		return nil
 	}
 	l := layoutOf(t)
@@ -47,7 +54,7 @@ func MisplacedIn(t *api.Task) *Misplaced {
 		return nil
 	}
 	m := &Misplaced{Mount: meant, IsMountEmpty: l.files.Empty.Has(meant.Target), Node: t.NodeID}
-	switch target := l.strayVolume(); {
+	switch target := l.strayVolume(meant); {
 	case target != "":
 		m.Path, m.InVolume = target, true
 	case l.writesToContainer(meant):
@@ -60,8 +67,27 @@ func MisplacedIn(t *api.Task) *Misplaced {
 
 // mayBeMisplaced is a quick test that most tasks fail.
 func mayBeMisplaced(t *api.Task) bool {
+	if len(t.Spec.Mounts) == 0 || t.Spec.Attended != nil {
+		return false
+	}
+	isKnownDir := func(target string) bool { return dataDir.MatchString(target) || inPostgresHome(target) }
+	if slices.ContainsFunc(api.MountPoints(t.Status.AnonymousVolumes).All(), isKnownDir) {
+		return true
+	}
 	files := t.Status.Files
-	return t.Status.AnonymousVolumes != "" || files.Empty != "" || files.PGData != ""
+	hasSigns := t.Status.AnonymousVolumes != "" || files.Empty != "" || files.PGData != ""
+	return hasSigns && slices.ContainsFunc(serverWords, func(word string) bool { return strings.Contains(t.Spec.Image, word) })
+}
+
+func inPostgresHome(target string) bool { return isWithin(target, "/var/lib/postgresql") }
+
+// hasLeft reports whether a task runs a server that is told to write to a mount, and not to its anonymous volume at target.
+func hasLeft(t *api.Task, target string) bool {
+	if !runsServer(&t.Spec) || hasOwnProgram(&t.Spec) {
+		return false
+	}
+	holder := layoutOf(t).holder()
+	return holder != target && mountsOver(&t.Spec, holder)
 }
 
 // layout is what a task's spec and its node say about the place of a server's files.
@@ -80,24 +106,37 @@ func layoutOf(t *api.Task) layout {
 	if data, isServer := Find(&t.Spec); isServer {
 		l.declared = data.Mount
 	}
-	if !runsServer(&t.Spec) {
-		return l
-	}
-	inPostgresHome := func(target string) bool { return isWithin(target, "/var/lib/postgresql") }
 	isPostgres := readsPGData.MatchString(repository(t.Spec.Image)) || slices.ContainsFunc(l.anonymous, inPostgresHome)
 	switch {
 	case isPostgres:
 		l.dir = cmp.Or(flaggedDir(&t.Spec), l.files.PGData, chosenDir(&t.Spec))
 	case serverImage.MatchString(t.Spec.Image):
-		l.dir = flaggedDir(&t.Spec)
+		l.dir = cmp.Or(flaggedDir(&t.Spec), configServerDir(&t.Spec))
 	}
 	l.dir = t.Fill(l.dir, nil)
 	return l
 }
 
+// configServerDir returns the default directory of a config server of MongoDB; "" for other servers.
+func configServerDir(spec *api.TaskSpec) string {
+	command := strings.Join(spec.Command, " ")
+	if strings.Contains(command, "--configsvr") && !namesSettings.MatchString(command) {
+		return "/data/configdb"
+	}
+	return ""
+}
+
 // mountsOver reports whether a spec has a named volume or a path where an earlier task had an anonymous volume.
-func mountsOver(spec *api.TaskSpec, target string) bool {
-	return slices.ContainsFunc(spec.Mounts, func(m api.Mount) bool { return m.Source != "" && path.Clean(m.Target) == target })
+func mountsOver(spec *api.TaskSpec, target string) bool { return mountAt(spec, target) != nil }
+
+// mountAt returns the named volume or the path at a mount point, or nil.
+func mountAt(spec *api.TaskSpec, target string) *api.Mount {
+	for i, m := range spec.Mounts {
+		if m.Source != "" && path.Clean(m.Target) == target {
+			return &spec.Mounts[i]
+		}
+	}
+	return nil
 }
 
 // isWithin reports whether a path is dir, or is below it.
@@ -141,7 +180,7 @@ func (l layout) holder() (target string) {
 }
 
 // strayVolume returns the mount point of the anonymous volume with the database; "" if there is none.
-func (l layout) strayVolume() string {
+func (l layout) strayVolume(meant *api.Mount) string {
 	holder := l.holder()
 	if slices.Contains(l.anonymous, holder) {
 		return holder
@@ -152,7 +191,7 @@ func (l layout) strayVolume() string {
 	declaredIsUsed := l.declared != nil && l.files.Filled.Has(l.declared.Target)
 	for _, target := range l.anonymous {
 		hidesDeclared := l.declared != nil && isWithin(target, l.declared.Target) // an older node tells no more
-		isUsedInstead := l.files.Filled.Has(target) && !declaredIsUsed
+		isUsedInstead := l.files.Filled.Has(target) && !declaredIsUsed && !l.mayBeFromShell(target, meant)
 		if dataDir.MatchString(target) && (hidesDeclared || isUsedInstead) {
 			return target
 		}
@@ -160,9 +199,30 @@ func (l layout) strayVolume() string {
 	return ""
 }
 
+// mayBeFromShell reports whether the files at target may be those of MongoDB's shell, and not a database. The task may
+// then be a tool, or its settings may name the meant mount.
+func (l layout) mayBeFromShell(target string, meant *api.Mount) bool {
+	meantIsUnused := l.files.Empty.Has(meant.Target) || isWithin(target, meant.Target)
+	if target != mongoDir || meantIsUnused {
+		return false
+	}
+	return hasOwnProgram(l.spec) || namesSettings.MatchString(strings.Join(l.spec.Command, " "))
+}
+
+// mayFillMount reports whether the server should write to one of its mounts. A ready task may not have begun yet.
+func (l layout) mayFillMount() bool {
+	if l.declared == nil || l.dir != "" {
+		return l.holder() != ""
+	}
+	isBitnamiImage := strings.Contains(l.spec.Image, "bitnami")
+	suitsImage := isBitnamiImage == isWithin(l.declared.Target, "/bitnami")
+	hasSettings := slices.ContainsFunc(l.spec.Mounts, func(m api.Mount) bool { return settingsPath.MatchString(m.Target) })
+	return suitsImage && !hasSettings
+}
+
 // writesToContainer reports whether a ready server has its files in no mount at all.
 func (l layout) writesToContainer(meant *api.Mount) bool {
-	if !serverImage.MatchString(l.spec.Image) || !runsServer(l.spec) || hasOwnProgram(l.spec) {
+	if !serverImage.MatchString(l.spec.Image) || hasOwnProgram(l.spec) || l.mayFillMount() {
 		return false
 	}
 	mayHaveFiles := func(m api.Mount) bool {

@@ -26,10 +26,45 @@ type Place struct {
 func (p Place) String() string { return cmp.Or(path.Join(p.Volume, p.Path), "one in its container") }
 
 // Relocation is a change of a server's directory.
-type Relocation struct{ From, To Place }
+type Relocation struct {
+	From, To Place
+	// Anonymous is set if the server was misplaced, and leaves that volume. From is then zero.
+	Anonymous *Home
+}
 
-// Relocated reports whether next, a later form of a server, has another directory.
-func Relocated(old, next *api.Service) (Relocation, bool) {
+// Origin names the old directory in messages.
+func (r Relocation) Origin() string {
+	if r.Anonymous != nil {
+		return "an anonymous volume"
+	}
+	return r.From.String()
+}
+
+// Relocated reports whether next, a later form of a server, has another directory. snap is the state with old.
+func Relocated(snap *api.Snapshot, old, next *api.Service) (Relocation, bool) {
+	home := HomeOf(snap, old, 1)
+	if home == nil || home.Owner == "" {
+		return RelocatedBySpec(old, next)
+	}
+	dirOf := func(svc *api.Service) string {
+		imageDir, _ := postgresLayout(svc.Spec.Task.Image)
+		return cmp.Or(chosenDir(&svc.Spec.Task), imageDir, home.Path)
+	}
+	keepsVolume := next.ID == old.ID && !mountsOver(&next.Spec.Task, home.Path)
+	if !mayServe(&next.Spec) || (keepsVolume && dirOf(old) == dirOf(next)) {
+		return Relocation{}, false
+	}
+	r := Relocation{Anonymous: home}
+	if after, isMounted := mountedDirectory(next); isMounted {
+		r.To = after.place()
+	} else if m := mountAt(&next.Spec.Task, home.Path); m != nil && isWithin(dirOf(next), home.Path) {
+		r.To = Data{Mount: m}.Of(taskOf(next, api.SlotKey{Slot: 1}), nil).place()
+	}
+	return r, true
+}
+
+// RelocatedBySpec is Relocated for a server of which no node has reported.
+func RelocatedBySpec(old, next *api.Service) (Relocation, bool) {
 	if !mayServe(&old.Spec) || !isKnownServer(&old.Spec) {
 		return Relocation{}, false
 	}
@@ -85,8 +120,8 @@ func mountedDirectory(svc *api.Service) (Directory, bool) {
 	return data.Of(taskOf(svc, api.SlotKey{Slot: 1}), nil), true
 }
 
-// officialPostgres matches Docker's image of PostgreSQL, with its major version.
-var officialPostgres = regexp.MustCompile(`^(?:docker\.io/)?(?:library/)?postgres:(\d+)`)
+// officialPostgres matches Docker's image of PostgreSQL and the common ones that are built on it, with the major version.
+var officialPostgres = regexp.MustCompile(`^(?:docker\.io/)?(?:(?:library/)?postgres:|postgis/postgis:|pgvector/pgvector:(?:[\d.]+-)?pg)(\d+)`)
 
 // postgresLayout returns the default directory of such an image, and the image's own volume with a slash at its end.
 // Both are empty for other images. A plan has no container yet that could tell.

@@ -24,14 +24,14 @@ func AskContents(ctx context.Context, m *Manager, specs ...api.ServiceSpec) data
 	snap, found := m.Replica.Snapshot(), database.Contents{}
 	for i := range specs {
 		spec := &specs[i]
-		if !database.IsServer(spec) {
+		if len(spec.Task.Mounts) == 0 {
 			continue
 		}
 		old := snap.ServiceByName(spec.Name)
 		if old == nil {
 			continue
 		}
-		move, relocated := database.Relocated(old, &api.Service{ID: old.ID, Spec: *spec})
+		move, relocated := database.Relocated(snap, old, &api.Service{ID: old.ID, Spec: *spec})
 		if !relocated || move.To == (database.Place{}) || move.To.DependsOnNode() {
 			continue
 		}

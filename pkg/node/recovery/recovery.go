@@ -57,6 +57,7 @@ func (s Survivor) Survey(ctx context.Context, kept consensus.Survived, own api.G
 		records := volume.Read(snap)
 		survey.Volumes = records.OnlyOn(survey.Gone)
 		survey.Mirrors = records.AdviseRecovery(survey.Gone)
+		survey.Databases = database.LostWith(snap, survey.Gone)
 	}
 	return survey, nil
 }

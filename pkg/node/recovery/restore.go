@@ -14,6 +14,7 @@ import (
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/backup"
+	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/feature/backups"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/seal"
@@ -62,6 +63,9 @@ func (s *Saved) Prepare(ctx context.Context, stores backups.Config, req *api.Res
 		return nil, api.Errorf(api.CodeInvalid, "the backup contains no cluster")
 	}
 	err := amend(s.Store, func(snap *api.Snapshot) ([]api.Change, error) { return s.from.Reconcile(ctx, stores, snap) })
+	if err == nil { // a state of version 0.5 has no homes, and its nodes are about to be removed
+		err = amend(s.Store, func(snap *api.Snapshot) ([]api.Change, error) { return database.PlanHomes(snap), nil })
+	}
 	s.whole = s.Snapshot()
 	s.rehearsal = req.Rehearse || s.whole.IsRehearsal()
 	if err == nil && s.rehearsal {
@@ -83,12 +87,14 @@ func (s *Saved) PrepareFor(ctx context.Context, manager Survivor, addr string, f
 	if s.fromStore {
 		silent = manager.silentWorkers(ctx, s.Snapshot())
 	}
-	left, err := s.from.Summary(s.whole, func(n *api.Node) bool { return s.rehearsal || n.Role == api.RoleManager || slices.Contains(silent, n) })
+	isLost := func(n *api.Node) bool { return s.rehearsal || n.Role == api.RoleManager || slices.Contains(silent, n) }
+	left, err := s.from.Summary(s.whole, isLost)
 	if err != nil {
 		return nil, err
 	}
 	left.Rehearsal, left.Isolated = s.rehearsal, s.Snapshot().IsIsolated()
-	left.Warnings = append(left.Warnings, backups.WithheldServices(s.Snapshot())...)
+	isGone := func(id api.NodeID) bool { return s.whole.Nodes[id] == nil || isLost(s.whole.Nodes[id]) }
+	left.Warnings = slices.Concat(left.Warnings, database.LostWith(s.whole, isGone), backups.WithheldServices(s.Snapshot()))
 	if err := amend(s.Store, func(snap *api.Snapshot) ([]api.Change, error) { return planWithout(snap, silent), nil }); err != nil {
 		return nil, err
 	}
