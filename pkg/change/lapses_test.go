@@ -72,6 +72,7 @@ func TestLapses(t *testing.T) {
 		"the return to nothing": {[]string{pg("data"), pg("other"), pg("data")}, database.Contents{{Volume: "shop_data"}: false}, []string{empty}},
 		"a shell for a repair":  {[]string{pg("data"), pg("data", "command: [sleep, infinity]")}, nil, nil},
 		"after the repair":      {[]string{pg("data", "command: [sleep, infinity]"), pg("data")}, nil, nil},
+		"a corrected Redis":     {[]string{db("redis:7", "data:/data/db"), db("redis:7", "data:/data")}, nil, nil},
 		"no database":           {[]string{db("web", "data:/srv"), db("web", "other:/srv")}, nil, nil},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -98,6 +98,9 @@ func mayServe(spec *api.ServiceSpec) bool {
 }
 
 func isKnownServer(spec *api.ServiceSpec) bool {
+	if IsRedis(&spec.Task) { // some files mount its volume at MongoDB's path
+		return false
+	}
 	return IsServer(spec) || (serverImage.MatchString(spec.Task.Image) && !hasOwnProgram(&spec.Task))
 }
 

@@ -12,6 +12,7 @@ var (
 	// The images that behave like the official ones. TimescaleDB's does not: its dumps need further steps.
 	mysqlImage    = regexp.MustCompile(`(^|/)(mysql|mariadb|percona)(-server)?$`)
 	postgresImage = regexp.MustCompile(`(^|/)(postgres|postgis|pgvector)$`)
+	redisImage    = regexp.MustCompile(`(^|/)(redis|valkey)$`)
 	// mysqlDir matches the data directories of MySQL and MariaDB in other images.
 	mysqlDir = regexp.MustCompile(`/(mysql|mariadb)(/|$)`)
 	// flushSetting matches the options that can make a server acknowledge a commit before its flush.
@@ -57,6 +58,9 @@ func IsMySQLOn(spec *api.TaskSpec, volume string) bool {
 	}
 	return mysqlDir.MatchString(data.Mount.Target) || mysqlImage.MatchString(repository(spec.Image))
 }
+
+// IsRedis reports whether a task has the image of Redis or Valkey. Neither is a recognised database.
+func IsRedis(spec *api.TaskSpec) bool { return redisImage.MatchString(repository(spec.Image)) }
 
 func mayChangeFlushes(spec *api.TaskSpec) bool {
 	return slices.ContainsFunc(slices.Concat(spec.Entrypoint, spec.Command, spec.Env), flushSetting.MatchString) ||

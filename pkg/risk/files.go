@@ -54,16 +54,13 @@ func hasNoFiles(snap *api.Snapshot, svc *api.Service, m *api.Mount) (empty bool)
 	return empty
 }
 
-var (
-	redisImage = regexp.MustCompile(`(^|/)(redis|valkey)(:[^/]*)?(@.*)?$`)
-	// logsWrites matches the option with which Redis writes each change to a file.
-	logsWrites = regexp.MustCompile(`appendonly[ ="']+yes`)
-)
+// logsWrites matches the option with which Redis writes each change to a file.
+var logsWrites = regexp.MustCompile(`appendonly[ ="']+yes`)
 
 // mayKeepWritesInMemory reports whether a service is a Redis that, as far as its command tells, saves only snapshots.
 func mayKeepWritesInMemory(svc *api.Service) bool {
 	task := &svc.Spec.Task
-	return redisImage.MatchString(task.Image) && !logsWrites.MatchString(strings.Join(task.Command, " "))
+	return database.IsRedis(task) && !logsWrites.MatchString(strings.Join(task.Command, " "))
 }
 
 // questionOnFiles returns what is unknown about the data in the local volume of a service's mount, or "".
