@@ -73,7 +73,11 @@ func homeOfTask(snap *api.Snapshot, svc *api.Service, t *api.Task) *Home {
 		return nil
 	}
 	h := &Home{Node: t.NodeID, Hostname: snap.Nodes[t.NodeID].Hostname}
-	if m := MisplacedIn(t); m != nil && m.InVolume && (m.Mount.NamedVolume() || !snap.FollowsSwarm(svc)) {
+	if m := MisplacedIn(t); m != nil && m.InVolume {
+		movesAsInSwarm := !m.Mount.NamedVolume() && snap.FollowsSwarm(svc)
+		if movesAsInSwarm {
+			return nil
+		}
 		h.Path, h.Owner, h.Slot = m.Path, svc.ID, t.Slot
 		return h
 	}

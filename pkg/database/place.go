@@ -169,5 +169,8 @@ func (p Place) DependsOnNode() bool { return strings.Contains(p.String(), "{{") 
 
 // MayBeOn returns false for a volume that a node does not have.
 func (p Place) MayBeOn(n *api.Node) bool {
-	return p.Volume == "" || p.Shared || n.Info.HasVolume(p.Volume) || slices.Contains(n.Info.SharedVolumes, p.Volume)
+	if p.Volume == "" || p.Shared {
+		return true
+	}
+	return n.Info.HasVolume(p.Volume) || slices.Contains(n.Info.SharedVolumes, p.Volume)
 }

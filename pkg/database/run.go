@@ -39,7 +39,8 @@ func (s *State) Beside(run *api.Service) *Obstacle {
 	at := slices.IndexFunc(s.servers, func(other server) bool {
 		dir := data.Of(t, s.snap.Nodes[other.task.NodeID])
 		isActive := other.holds || other.task.MayRun()
-		return isActive && other.dir.Same(dir) && alike(&other.task.Spec, &t.Spec) && !s.isExempt(other.task, other.dir)
+		isRival := other.dir.Same(dir) && alike(&other.task.Spec, &t.Spec)
+		return isActive && isRival && !s.isExempt(other.task, other.dir)
 	})
 	if at < 0 {
 		return nil
