@@ -332,6 +332,16 @@ func TestProfiles(t *testing.T) {
 	}
 }
 
+func TestEmptyProfileIsTheDefault(t *testing.T) {
+	const file = "services: {web: {image: i}, db: {image: i, profiles: ['', postgres]}}"
+	for enabled, want := range map[string]int{"": 2, "postgres": 2, "mysql": 1} {
+		got, err := load(t, map[string]string{"COMPOSE_PROFILES": enabled}, file)
+		if err != nil || len(got.Services) != want {
+			t.Errorf("with the profile %q: %+v, %v", enabled, got, err)
+		}
+	}
+}
+
 func TestStackNames(t *testing.T) {
 	for _, name := range []string{"", "Blog", "a b", "-a", strings.Repeat("a", 64)} {
 		_, err := compose.Load(context.Background(), name, []compose.Source{{Name: "c", Content: []byte("services: {web: {image: i}}")}}, compose.Options{})

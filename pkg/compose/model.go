@@ -30,6 +30,9 @@ func loadModel(ctx context.Context, stack string, sources []Source, opts Options
 			profiles = append(profiles, p)
 		}
 	}
+	if len(profiles) == 0 {
+		profiles = []string{""} // as in docker compose, the empty profile is the default one
+	}
 	var model *types.Project
 	_, err := overheard.to(func() (err error) { // the scan has reported unset variables
 		model, err = loader.LoadWithContext(ctx, details, func(o *loader.Options) {
