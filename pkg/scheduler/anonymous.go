@@ -2,6 +2,7 @@ package scheduler
 
 import (
 	"fmt"
+	"reflect"
 
 	"github.com/orch-dev/orch/pkg/api"
 )
@@ -23,7 +24,10 @@ func (f *fit) homeFor(t *api.Task) *home {
 // succeed.
 func (f *fit) anonymousHome(t *api.Task) *home {
 	last := f.lastRun(t.Slot)
-	if last == nil || last.task.Status.AnonymousVolumes == "" {
+	if last != nil && last.task.Status.AnonymousVolumes == "" {
+		last = f.runBefore(last, t)
+	}
+	if last == nil {
 		return nil
 	}
 	if v := f.objection(&t.Spec.Reservations, last.node); v != nil && (v.filter != filterImage || f.avoided(last.node) > 0) {
@@ -34,6 +38,23 @@ func (f *fit) anonymousHome(t *api.Task) *home {
 		h.held = h.nodes
 	}
 	return h
+}
+
+// runBefore returns the slot's newest task with anonymous volumes, if t returns to that task's mounts after last had
+// others, as in a rollback. Otherwise it returns nil.
+func (f *fit) runBefore(last *use, t *api.Task) (newest *use) {
+	if reflect.DeepEqual(last.task.Spec.Mounts, t.Spec.Mounts) {
+		return nil
+	}
+	for _, other := range f.tasksOf(f.svc) {
+		i, known := f.position[other.NodeID]
+		hadVolumes := known && other.Slot == t.Slot && other.Status.AnonymousVolumes != ""
+		isNewer := newest == nil || other.CompareAge(newest.task) > 0
+		if hadVolumes && isNewer && reflect.DeepEqual(other.Spec.Mounts, t.Spec.Mounts) {
+			newest = &use{other, i}
+		}
+	}
+	return newest
 }
 
 // inherited returns the anonymous volumes that a task of the slot finds on node i, and their files.

@@ -36,6 +36,12 @@ func TestPlanAnonymousVolumes(t *testing.T) {
 			map[string]string{"2": "waits for the end of the previous task blog_db.1 on host-b, which writes to the volume /data"}},
 		{"another slot", db().task("2", "db", 2, "", nil), map[string]string{"2": "a"}},
 		{"the last task had no anonymous volumes", db().task("0", "db", 1, "b", ran(api.TaskFailed, 6, "")).task("2", "db", 1, "", nil), map[string]string{"2": "a"}},
+		{"a rollback from a mount at that path",
+			db().task("0", "db", 1, "b", func(t *api.Task) {
+				ran(api.TaskShutdown, 6, "")(t)
+				t.Spec.Mounts = []api.Mount{{Type: api.MountBind, Source: "/srv", Target: "/data"}}
+			}).task("2", "db", 1, "", nil),
+			map[string]string{"2": "b"}},
 		{"only an earlier task had some",
 			db().task("0", "db", 1, "a", ran(api.TaskFailed, 6, "/data")).task("w2", "web", 2, "a", nil).task("w3", "web", 3, "a", nil).task("2", "db", 1, "", nil),
 			map[string]string{"2": "a"}},
