@@ -207,7 +207,7 @@ func wayBack(old, next *api.Service, move database.Relocation) string {
 	}
 	switch {
 	case move.From == database.Place{}:
-		return "The old files are in no named volume: load a dump of them"
+		return `If an anonymous volume has the old files, they stay on its node: "Files in the wrong place" in the guide to databases says how to copy them`
 	case canRollBack:
 		return fmt.Sprintf("The old files stay, and `orch service rollback %s` returns to them", next.Spec.Name)
 	}

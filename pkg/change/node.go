@@ -89,8 +89,8 @@ func (e RemoveNode) apply(p *Plan) error {
 func planDeparture(snap *api.Snapshot, node *api.Node, fate api.VolumeFate) ([]api.Change, error) {
 	volumes, err := volume.PlanDeparture(snap, node, fate)
 	homes, homesErr := database.PlanDeparture(snap, node, fate)
-	if api.CodeOf(err) == api.CodeDataLoss && homesErr != nil { // --abandon-volumes would give up both
-		return nil, api.Errorf(api.CodeDataLoss, "%v.\n%v", err, homesErr)
+	if api.CodeOf(err) == api.CodeDataLoss && homesErr != nil { // the database must be free before its volumes can move
+		return nil, api.Errorf(api.CodeDataLoss, "%v.\n%v", homesErr, err)
 	}
 	return append(homes, volumes...), cmp.Or(err, homesErr)
 }

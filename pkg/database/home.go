@@ -157,7 +157,7 @@ func (h *Home) String() string {
 func (h *Home) WayOut() string {
 	spec := &h.service.Spec
 	if h.Owner != "" {
-		return "a named volume at " + h.Path + " frees it from that node. It then has an empty database, unless you copy the files as `orch doctor` says"
+		return "first mount a named volume at " + h.Path + ", and deploy. It then has an empty database, unless you copy the files as `orch doctor` says" + h.volumesToo()
 	}
 	if h.sharesNetwork() { // `orch service update` would change the constraints of only one service
 		return "copy the files to that path on another node, make node.hostname==NODE the only constraint of " + spec.Name +
@@ -172,10 +172,18 @@ func (h *Home) WayOut() string {
 	if h.service.Stack != "" {
 		advice += ". Put that constraint into the compose file too"
 	}
-	if slices.ContainsFunc(spec.Task.Mounts, func(m api.Mount) bool { return m.NamedVolume() && !m.Shared }) {
-		advice += ". `orch why` then says how its named volumes get there"
+	return advice + h.volumesToo()
+}
+
+// volumesToo returns the last sentence of the way out, if a plain volume keeps the service on the node too.
+func (h *Home) volumesToo() string {
+	isPlain := func(m api.Mount) bool {
+		return m.NamedVolume() && !m.Shared && api.Mirrors.Encoded(h.snap)[m.Source] == nil
 	}
-	return advice
+	if !slices.ContainsFunc(h.service.Spec.Task.Mounts, isPlain) {
+		return ""
+	}
+	return ". Only then can its named volumes leave that node, as `orch why` will say"
 }
 
 // sharesNetwork reports whether the service is a sidecar, or has one.

@@ -14,6 +14,9 @@ import (
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
+// namedVolume is the fix for data that orch can neither mirror nor back up.
+const namedVolume = "keep the data in a named volume"
+
 // lostData is the data that only the lost machine has.
 type lostData struct {
 	*loss
@@ -72,7 +75,6 @@ func (d lostData) risksOf(svc *api.Service, staysDown bool) (risks []api.Risk) {
 	if d.handsOver && (staysDown || svc.Spec.Mode.Global()) {
 		return risks
 	}
-	const namedVolume = "keep the data in a named volume"
 	if path := database.NodePathOf(&svc.Spec); d.isOnlyIn(svc, path) && misplaced == nil {
 		r := riskOf(svc, api.RiskDataLoss, "loses its data in the node's path "+path, namedVolume)
 		if r.StaysDown = staysDown; staysDown {

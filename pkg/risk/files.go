@@ -9,6 +9,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/volume"
 )
 
 // A mirror or a backup protects only what a program writes into the volume. The nodes report which volumes have files.
@@ -54,6 +55,18 @@ func hasNoFiles(snap *api.Snapshot, svc *api.Service, m *api.Mount) (empty bool)
 	return empty
 }
 
+// isUnused reports whether a volume has never had files, and is not meant for a database. last may be nil.
+func isUnused(snap *api.Snapshot, svc *api.Service, last *api.VolumeBackup) bool {
+	if last == nil || !last.IsEmpty() {
+		return false
+	}
+	isMeantForData := last.Dump != "" || len(database.Read(snap, nil).MisplacedOf(svc)) > 0
+	if isMeantForData || volume.LastWithFiles(snap, last) != nil {
+		return false
+	}
+	return slices.ContainsFunc(svc.Spec.Task.Mounts, func(m api.Mount) bool { return m.Source == last.Volume && hasNoFiles(snap, svc, &m) })
+}
+
 // logsWrites matches the option with which Redis writes each change to a file.
 var logsWrites = regexp.MustCompile(`appendonly[ ="']+yes`)
 
@@ -69,6 +82,7 @@ func questionOnFiles(snap *api.Snapshot, svc *api.Service, m *api.Mount) string 
 	case !isOwnData(*m), m.ReadOnly:
 	case m.Target == "/data" && mayKeepWritesInMemory(svc):
 		return "whether the last writes of " + svc.Spec.Name + " are in " + m.Source + ": without --appendonly yes, Redis keeps them in memory for up to an hour"
+	case m.Target == "/data/configdb" && database.IsServer(&svc.Spec): // only a config server of MongoDB writes there
 	case hasNoFiles(snap, svc, m) && len(database.Read(snap, nil).MisplacedOf(svc)) == 0:
 		return "whether " + svc.Spec.Name + " writes to " + m.Target + ": the volume " + m.Source + " has no files yet"
 	}

@@ -197,6 +197,25 @@ func TestDatabaseWithoutVolume(t *testing.T) {
 	c.runImage(public.MongoDB, public.MongoDB.DataDir)
 	compare(t, []string{"blog_db loses its data in the anonymous volume /data/db | keep the data in a named volume"}, c.lostData())
 	compare(t, nil, database.Read(c.Snapshot, nil).Problems())
+	if safe := c.override(risk.MirrorOffer{}); !strings.Contains(safe, "# This file cannot protect all data.") {
+		t.Errorf("the file is silent on the database:\n%s", safe)
+	}
+}
+
+// A volume that has never had files has nothing to lose, although its backups are empty.
+func TestUnusedNamedVolume(t *testing.T) {
+	c := newCluster(t, 3, 0)
+	file := fileOf(public.MongoDB, "'dumps:/data/db', 'db:/data/configdb'", "")
+	c.deploy(file)
+	c.runImage(public.MongoDB, public.MongoDB.DataDir)
+	c.deploy(file, c.override(risk.MirrorOffer{Size: 2 << 30}))
+	c.runImage(public.MongoDB, public.MongoDB.DataDir)
+	c.backUpNothing()
+	report := c.forecast()
+	compare(t, nil, report.Unknown)
+	if at := slices.IndexFunc(report.Risks, func(r api.Risk) bool { return r.Volume == "blog_db" }); at >= 0 {
+		t.Errorf("the empty volume has the row %+v", report.Risks[at])
+	}
 }
 
 // orch cannot judge the paths of other programs, and says so.

@@ -92,12 +92,17 @@ func Override(in Input, stack string, offers map[string]MirrorOffer, report *api
 	o := override{in, stack, offers, volume.Read(in.Snapshot)}
 	file := yamlLines{
 		"# Protects the stack " + stack + " against the loss of a machine. Save it as safe.yaml,",
-		"# and name it after the stack's own files in .env. On Windows, write ; in place of the colon:",
+		"# and name it in .env, after all files that you deploy. On Windows, write ; in place of the colon:",
 		"#",
-		"#   COMPOSE_FILE=compose.yaml:safe.yaml",
+		"#   COMPOSE_FILE=YOUR_FILES:safe.yaml",
 		"#",
 		"# Then `orch deploy " + stack + "` reads all files. A deploy with -c reads only those that it names.",
 		"",
+	}
+	for _, r := range overview.OpenRisks(report) {
+		if r.Kind == api.RiskDataLoss && r.Fix == namedVolume {
+			file.comment("This file cannot protect all data. If %s is lost, %s. First %s.", r.IfLost, r.Then, r.Fix)
+		}
 	}
 	var volumes yamlLines
 	for _, v := range volumesOf(in.Snapshot, stack) {

@@ -61,7 +61,7 @@ func missingBackups(in Input) (risks []api.Risk) {
 			}
 			last := records.BackupOf(v.Current(1))
 			hasBackup := last != nil && !last.IsEmpty()
-			if hasBackup && v.Policy != nil {
+			if hasBackup && v.Policy != nil || isUnused(in.Snapshot, svc, last) {
 				continue
 			}
 			r := riskOf(svc, api.RiskNoBackup, "loses its data: no backup of "+m.Volume, overrideFix(svc))

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"strings"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -40,6 +41,9 @@ var databaseDrills = []drill{
 	}},
 	{name: "a misplaced database does not move with its volume", run: func(d drilling) {
 		d.onlyOn(d.node(2), func() { d.mustSucceed(d.deployText(misplacedFile("{}"))) })
+		plan := d.must("node drain n2 --plan")
+		d.mustSay(plan, "Only then can its named volumes leave that node")
+		d.check("the plan advises no move", !strings.Contains(plan.stdout+plan.stderr, "--move-volumes"))
 		d.mustFail("without the database in the anonymous volume", "volume move shop_data --node n3 --yes")
 		d.mustFail("without the database in the anonymous volume", "node drain n2 --move-volumes --yes")
 		d.check("the database is on n2", d.serversMachine() == d.node(2))
@@ -62,7 +66,7 @@ var databaseDrills = []drill{
 		d.sleep(d.ctx, time.Minute)
 		home.powerOff()
 		d.sleep(d.ctx, time.Minute)
-		d.mustSay(d.must("why shop_db.1"), "a named volume at "+databaseDir+" frees it")
+		d.mustSay(d.must("why shop_db.1"), "first mount a named volume at "+databaseDir)
 		d.mustSucceed(d.deployText(rightlyPlacedFile(mirrored)))
 		d.check("it runs on another node", d.anyServerRuns())
 		home.powerOn()

@@ -81,10 +81,10 @@ func printOverride(cmd *cobra.Command, c *cli.Daemon, stack string) error {
 	return err
 }
 
-// withOwnFiles names this directory's compose files in the file's advice. The cluster knows only the usual name.
+// withOwnFiles names this directory's compose files in the file's advice. The cluster does not know their names.
 func withOwnFiles(text string) string {
-	const usual = "compose.yaml:safe.yaml"
-	return strings.Replace(text, "COMPOSE_FILE="+usual, "COMPOSE_FILE="+cmp.Or(stackfiles.ListWith("safe.yaml"), usual), 1)
+	const unknown = "YOUR_FILES:safe.yaml"
+	return strings.Replace(text, unknown, cmp.Or(stackfiles.ListWith("safe.yaml"), unknown), 1)
 }
 
 func (f *flags) list(cmd *cobra.Command, c *cli.Daemon, req *api.RisksRequest) error {

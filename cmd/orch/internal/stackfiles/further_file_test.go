@@ -6,20 +6,26 @@ import (
 )
 
 func TestListWith(t *testing.T) {
-	for want, files := range map[string]map[string]string{
-		"":                             {},
-		"docker-compose.yml:safe.yaml": {"docker-compose.yml": ""},
-		"compose.yaml:compose.override.yaml:safe.yaml": {"compose.yaml": "", "compose.override.yaml": ""},
-		"prod.yaml:safe.yaml":                          {"compose.yaml": "", ".env": "COMPOSE_FILE=prod.yaml:safe.yaml\n"},
+	type files map[string]string
+	const stack = "services: {}\n"
+	for _, tt := range []struct {
+		files files
+		want  string
+	}{
+		{files{}, ""},
+		{files{"docker-compose.yml": stack, "settings.yml": "port: 80\n"}, "docker-compose.yml:safe.yaml"},
+		{files{"compose.yaml": stack, "compose.override.yaml": stack}, "compose.yaml:compose.override.yaml:safe.yaml"},
+		{files{"compose.yaml": stack, "prod.yaml": stack}, ""},
+		{files{"compose.yaml": stack, "prod.yaml": stack, ".env": "COMPOSE_FILE=prod.yaml:safe.yaml\n"}, "prod.yaml:safe.yaml"},
 	} {
 		t.Chdir(t.TempDir())
-		for name, content := range files {
+		for name, content := range tt.files {
 			if err := os.WriteFile(name, []byte(content), 0o600); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if got := ListWith("safe.yaml"); got != want {
-			t.Errorf("with %v: got %q, want %q", files, got, want)
+		if got := ListWith("safe.yaml"); got != tt.want {
+			t.Errorf("with %v: got %q, want %q", tt.files, got, tt.want)
 		}
 	}
 }
