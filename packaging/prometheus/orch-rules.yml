@@ -70,10 +70,10 @@ groups:
         expr: |
           max by (job, volume) (orch_volume_backup_overdue and on (job, instance) orch:newest_manager)
           or orch:volume_backup_overdue and on (job) orch:no_leader
-      - record: orch:empty_backups
+      - record: orch:volume_backup_lacks_files
         expr: |
-          max by (job) (orch_problems{code="backup-empty"} and on (job, instance) orch:newest_manager)
-          or orch:empty_backups and on (job) orch:no_leader
+          max by (job, volume) (orch_volume_backup_lacks_files and on (job, instance) orch:newest_manager)
+          or orch:volume_backup_lacks_files and on (job) orch:no_leader
       - record: orch:volume_verify_failures
         expr: |
           max by (job, volume) (orch_volume_verify_failures and on (job, instance) orch:newest_manager)
@@ -216,12 +216,12 @@ groups:
           description: '`orch doctor` says why, and what to do.'
           runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#backup
       - alert: OrchVolumeBackupEmpty
-        expr: orch:empty_backups > 0
+        expr: orch:volume_backup_lacks_files > 0
         for: 15m
         labels: {severity: critical}
         annotations:
-          summary: 'The backup of a volume that should have files is empty'
-          description: '`orch doctor` names the volume, and says what to do.'
+          summary: 'The backup of the volume {{ $labels.volume }} is empty, but should have files'
+          description: '`orch doctor` says why, and what to do.'
           runbook_url: https://github.com/orch-dev/orch/blob/main/docs/on-call.md#backup
       - alert: OrchVolumeVerifyFailing
         expr: orch:volume_verify_failures > 0

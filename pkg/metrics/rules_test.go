@@ -230,7 +230,7 @@ var faults = []fault{
 		s.on(managers, "orch_volume_backup_failures", volume, "0x49 0+1x10")
 	}},
 	{name: "volume overdue", want: "OrchVolumeBackupOverdue", change: func(s samples) { s.on(managers, "orch_volume_backup_overdue", volume, "1") }},
-	{name: "empty backup", want: "OrchVolumeBackupEmpty", change: func(s samples) { s.on(managers, "orch_problems", `code="backup-empty"`, "1") }},
+	{name: "empty backup", want: "OrchVolumeBackupEmpty", change: func(s samples) { s.on(managers, "orch_volume_backup_lacks_files", volume, "1") }},
 	{name: "test restore", want: "OrchVolumeVerifyFailing", change: func(s samples) { s.on(managers, "orch_volume_verify_failures", volume, "2") }},
 	{name: "one current copy", want: "OrchMirrorSingleCopy", change: func(s samples) { s.on(managers, "orch_mirror_current_copies", mirror, "1") }},
 	{name: "a new mirror in its resync, without a size yet", change: func(s samples) {

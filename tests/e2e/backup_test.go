@@ -272,7 +272,10 @@ func (a *archive) breakStore(t *testing.T) {
 		await(t, patience, fmt.Sprint("top and doctor show a broken backup: ", want), func() error {
 			top, _ := a.try(t, "top")
 			findings := examineFrom(t, a.cluster, "n1")
-			found := slices.ContainsFunc(findings, func(f doctor.Finding) bool { return f.Level != doctor.OK && strings.Contains(f.Found, firstVolume) })
+			found := slices.ContainsFunc(findings, func(f doctor.Finding) bool {
+				isOfOddLink := oldRestic(t) && strings.Contains(f.Found, "symbolic links that are not UTF-8") // a warning of good backups
+				return f.Level != doctor.OK && strings.Contains(f.Found, firstVolume) && !isOfOddLink
+			})
 			if found != want || strings.Contains(top, firstVolume) != want {
 				return fmt.Errorf("%s\n%+v", top, findings)
 			}

@@ -21,7 +21,7 @@ func gauges(snap *api.Snapshot, now time.Time) ([]feature.Gauge, error) {
 	}
 	var list []feature.Gauge
 	for i := range copies {
-		list = append(list, copies[i].gauges(c.newestOfCopy(copies[i].volumeCopy))...)
+		list = append(list, c.gaugesOf(&copies[i])...)
 	}
 	for _, st := range api.Sorted(stores) {
 		if st.takesState(snap) {
@@ -31,16 +31,11 @@ func gauges(snap *api.Snapshot, now time.Time) ([]feature.Gauge, error) {
 	return list, nil
 }
 
-// gauges returns the metrics of a copy. newest is its newest backup, or nil.
-func (s *copyStatus) gauges(newest *api.VolumeBackup) []feature.Gauge {
-	empty := 0.0
-	if newest != nil && newest.HadNoFiles() {
-		empty = 1
-	}
-	last, overdue := cmp.Or(s.Last, &api.VolumeBackup{}), 0.0
-	if s.overdue {
-		overdue = 1
-	}
+// gaugesOf returns the metrics of a copy.
+func (c *catalog) gaugesOf(s *copyStatus) []feature.Gauge {
+	last, newest := cmp.Or(s.Last, &api.VolumeBackup{}), c.newestOfCopy(s.volumeCopy)
+	isEmpty := newest != nil && newest.HadNoFiles()
+	lacksFiles := c.worryingBackup(s.volumeCopy) != nil
 	// The label "node" belongs to the target. Nodes can share a hostname.
 	return labeled(map[string]string{"volume": s.volume, "hostname": s.hostname, "id": string(s.node), "store": s.policy.Store}, []feature.Gauge{
 		{Name: "volume_backup_timestamp_seconds", Value: unixTime(last.At), Help: "The time of the volume's last backup; 0 if it has none."},
@@ -48,8 +43,9 @@ func (s *copyStatus) gauges(newest *api.VolumeBackup) []feature.Gauge {
 		{Name: "volume_backup_size_bytes", Value: float64(last.Bytes), Help: "Size of the files or the dump in the last backup."},
 		{Name: "volume_backup_pause_seconds", Value: last.Pause.Seconds(), Help: "How long the last backup paused the volume's tasks."},
 		{Name: "volume_backup_failures", Value: float64(s.Backup.Failures), Help: "Failed backups since the last one that succeeded."},
-		{Name: "volume_backup_overdue", Value: overdue, Help: "1 if the volume's backup is overdue."},
-		{Name: "volume_backup_empty", Value: empty, Help: "1 if the volume had no files at its last backup."},
+		{Name: "volume_backup_overdue", Value: oneIf(s.overdue), Help: "1 if the volume's backup is overdue."},
+		{Name: "volume_backup_empty", Value: oneIf(isEmpty), Help: "1 if the volume had no files at its last backup."},
+		{Name: "volume_backup_lacks_files", Value: oneIf(lacksFiles), Help: "1 if that is a problem: the volume is a database's, or once had files."},
 		{Name: "volume_verify_timestamp_seconds", Value: unixTime(s.Verify.Succeeded), Help: "When a test restore last succeeded; 0 if none has."},
 		{Name: "volume_verify_failures", Value: float64(s.Verify.Failures), Help: "Failed test restores since then."},
 	})
@@ -67,6 +63,13 @@ func labeled(labels map[string]string, list []feature.Gauge) []feature.Gauge {
 		list[i].Labels = labels
 	}
 	return list
+}
+
+func oneIf(is bool) float64 {
+	if is {
+		return 1
+	}
+	return 0
 }
 
 // unixTime is 0 for the zero time.

@@ -86,6 +86,9 @@ func TestWhenAnEmptyBackupIsAProblem(t *testing.T) {
 				if g.Name == "volume_backup_empty" && g.Value != 1 {
 					t.Errorf("the metric is %v", g.Value)
 				}
+				if g.Name == "volume_backup_lacks_files" && (g.Value == 1) != test.isProblem {
+					t.Errorf("the metric of the alert is %v", g.Value)
+				}
 			}
 			c.noFiles = false
 			if c.backUp("shop_data"); c.emptyProblem() != nil {
