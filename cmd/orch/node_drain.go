@@ -137,11 +137,9 @@ func (d *drain) evacuate(cmd *cobra.Command, c *cli.Daemon, all *api.PlanRequest
 	return showPlan(cmd, c, &d.plan, all, moves.Amend)
 }
 
-// suggestMove adds a warning that names --move-volumes if tasks would wait for their volumes. A task that waits for
-// a database's path has its own advice, and no move would help it.
+// suggestMove adds a warning that names --move-volumes if tasks would wait for their volumes.
 func (d *drain) suggestMove(plan *api.Plan, nodes []string) {
-	waitsForVolume := func(w api.WaitingTask) bool { return w.Volume != "" && !strings.HasPrefix(w.Volume, "/") }
-	if !d.moveVolumes && slices.ContainsFunc(plan.Waiting, waitsForVolume) {
+	if !d.moveVolumes && slices.ContainsFunc(plan.Waiting, api.WaitingTask.AwaitsNamedVolume) {
 		plan.Warnings = append(plan.Warnings, fmt.Sprintf("to move the volumes with their tasks, use `orch node drain --move-volumes %s`", strings.Join(nodes, " ")))
 	}
 }

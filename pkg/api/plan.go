@@ -131,3 +131,6 @@ type WaitingTask struct {
 	Volume string `json:"volume,omitempty"`
 	Node   string `json:"node,omitempty"`
 }
+
+// AwaitsNamedVolume reports whether a move of a volume would end the wait. Volume can also be the path of a database.
+func (w WaitingTask) AwaitsNamedVolume() bool { return w.Volume != "" && w.Volume[0] != '/' }

@@ -47,7 +47,7 @@ func drainView(v *visit) (string, any, error) {
 		Node       string
 		Proposal   proposal
 		LeavesData bool
-	}{n.Hostname, p, p.Plan != nil && slices.ContainsFunc(p.Waiting, func(w api.WaitingTask) bool { return w.Volume != "" })}, nil
+	}{n.Hostname, p, p.Plan != nil && slices.ContainsFunc(p.Waiting, api.WaitingTask.AwaitsNamedVolume)}, nil
 }
 
 // rollbackView shows what the return of a stack to a release would do.

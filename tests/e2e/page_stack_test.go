@@ -139,7 +139,7 @@ func testPageVolumes(t *testing.T, v pageUser) {
 	}
 	v.run(t, "n1", "volume", "store", "create", "-q", "offsite", store)
 	v.run(t, "n1", "volume", "backup", "blog_data")
-	v.Await("#backups tbody", "n3 offsite files")
+	v.Await("#backups tbody", "n3 offsite no files")
 	v.Await("#copies time", "")
 	v.Examine("volume")
 }
