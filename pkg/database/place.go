@@ -23,7 +23,9 @@ type Place struct {
 }
 
 // String names the place in messages.
-func (p Place) String() string { return cmp.Or(path.Join(p.Volume, p.Path), "one outside any named volume") }
+func (p Place) String() string {
+	return cmp.Or(path.Join(p.Volume, p.Path), "one outside any named volume")
+}
 
 // Relocation is a change of a server's directory.
 type Relocation struct {
