@@ -90,7 +90,8 @@ type Survey struct {
 	Objection string            `json:"objection,omitempty"` // why not to recover; empty: no objection
 	Volumes   []VolumeCopy      `json:"volumes,omitempty"`   // whose current copy is on another manager
 	Mirrors   []MirrorAdvice    `json:"mirrors,omitempty"`   // for those with a copy on another manager
-	// Databases describes those that another manager has outside named volumes, each with its way out.
+	// Databases has a message for each database whose files are on another manager, in a bind mount or an anonymous
+	// volume. The message says how the database can go on without that manager.
 	Databases []string `json:"databases,omitempty"`
 }
 

@@ -46,7 +46,8 @@ func (f VolumeFiles) bounded() VolumeFiles {
 	return f
 }
 
-// AnonymousData returns the mount points of the task's anonymous volumes, without those that are known to be empty.
+// AnonymousData returns the mount points of the task's anonymous volumes that may have files. It leaves out a volume
+// that the node has found empty.
 func (s TaskStatus) AnonymousData() MountPoints {
 	return JoinMountPoints(slices.DeleteFunc(MountPoints(s.AnonymousVolumes).All(), s.Files.Empty.Has))
 }

@@ -28,7 +28,8 @@ func (p *Plan) check() error {
 	if err != nil {
 		return err
 	}
-	if err := p.checkLapses(); err != nil { // before the features, which tell of them
+	// The lapses must be known before the features' checks run, because one of these queues their notifications.
+	if err := p.checkLapses(); err != nil {
 		return err
 	}
 	for _, check := range p.in.Checks {

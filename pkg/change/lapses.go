@@ -11,8 +11,9 @@ import (
 	"github.com/orch-dev/orch/pkg/find"
 )
 
-// Lapse is protection that a change ends in passing: a volume is no longer backed up, or a database gets a new and empty
-// place. A command prints lapses last, notifications tell of them, and a strict deploy is refused for them.
+// Lapse is a side effect of a change that can cost data: a volume is no longer backed up, or a database gets a new and
+// empty directory. The command prints it as its last warning, and the leader sends a notification.
+// With --strict, a deploy that has a lapse is refused.
 type Lapse struct {
 	Kind  api.Kind // a volume or a service
 	Name  string

@@ -65,7 +65,8 @@ func Relocated(snap *api.Snapshot, old, next *api.Service) (Relocation, bool) {
 	return r, true
 }
 
-// RelocatedBySpec is Relocated for a server of which no node has reported.
+// RelocatedBySpec reports whether next has another directory than old. Unlike Relocated, it compares only their specs,
+// and ignores what nodes have reported about the files.
 func RelocatedBySpec(old, next *api.Service) (Relocation, bool) {
 	if !mayServe(&old.Spec) || !isKnownServer(&old.Spec) {
 		return Relocation{}, false

@@ -10,7 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A program may race its own direct writes to a block. Any of them may win, but the same one on both copies.
+// A program may write to one block several times at once. It does not matter which write ends up in the block, but
+// both copies of the mirror must keep the same one.
 func TestOverlappingWritesLeaveEqualCopies(t *testing.T) {
 	t.Parallel()
 	const blocks, writers = 1024, 4
