@@ -252,6 +252,28 @@ type CertificateState struct {
 	Interim *CertificateState `json:"interim,omitempty"`
 	// UnusedSince is when the last route with the name was removed. The certificate stays for some weeks.
 	UnusedSince time.Time `json:"unusedSince,omitzero"`
+	// Compromised means that somebody else may have the key in PEM. The certificate serves until a new one is
+	// there, and then moves to Revocations.
+	Compromised bool `json:"compromised,omitempty"`
+	// Revocations has the name's former certificates that their authorities have not revoked yet.
+	Revocations []Revocation `json:"revocations,omitempty"`
+}
+
+// Revocation is a certificate that its ACME authority has to revoke.
+type Revocation struct {
+	PEM       []byte    `json:"pem"`       // chain and key; the key signs the request, so no account is needed
+	Directory string    `json:"directory"` // the authority's URL
+	NotAfter  time.Time `json:"notAfter"`
+	// Since is when the front doors were told to stop serving the certificate.
+	Since time.Time `json:"since"`
+	ACMEAttempts
+}
+
+// ACMEAttempts describes the failed attempts of a request that the leader repeats.
+type ACMEAttempts struct {
+	Failures int       `json:"failures,omitempty"`
+	Problem  string    `json:"problem,omitempty"` // of the last attempt
+	RetryAt  time.Time `json:"retryAt,omitzero"`
 }
 
 // ClassDoorKey is the class of the front door's own keys. There is one file of each name below.
@@ -271,11 +293,40 @@ func (c FileClass) Hidden() bool {
 func (c FileClass) HasEvents() bool { return c == ClassCertificate || !c.Hidden() }
 
 // ACMEAccount is the cluster's account at an ACME authority. The key stays the same for all authorities.
+// The account is replaced together with the nodes' authority.
 type ACMEAccount struct {
 	Key       []byte `json:"key"`                 // PEM
 	Directory string `json:"directory,omitempty"` // the authority that URL belongs to
 	URL       string `json:"url,omitempty"`       // empty: not registered yet
 	Email     string `json:"email,omitempty"`
+	Roots     []byte `json:"roots,omitempty"` // see HTTPSettings; kept for the time after a change of the authority
+	// Of is the ID of the nodes' authority. It is empty in an account that an older version has stored.
+	Of string `json:"of,omitempty"`
+	// Compromised means that the key must be replaced now, although the nodes' authority stays.
+	Compromised bool `json:"compromised,omitempty"`
+	// Registration is set from a replacement until the authority has registered the new key.
+	Registration *ACMERegistration `json:"registration,omitempty"`
+	// Former has the accounts that the cluster no longer uses, while their authorizations may be valid.
+	Former []FormerACMEAccount `json:"former,omitempty"`
+}
+
+// ACMERegistration describes the attempts to register an account that replaces another one.
+type ACMERegistration struct {
+	ACMEAttempts
+	Credentials string `json:"credentials,omitempty"` // see CertificateState
+}
+
+// FormerACMEAccount is an account with a replaced key, or at an authority that the cluster has left. The leader
+// deactivates it once its key is replaced.
+type FormerACMEAccount struct {
+	Key       []byte    `json:"key"` // PEM
+	Directory string    `json:"directory"`
+	Roots     []byte    `json:"roots,omitempty"`
+	URL       string    `json:"url,omitempty"` // empty: the authority may know the key all the same
+	Since     time.Time `json:"since"`         // when the cluster stopped using the account
+	// Taken means that somebody has given the account another key, so the cluster cannot deactivate it.
+	Taken bool `json:"taken,omitempty"`
+	ACMEAttempts
 }
 
 // DoorAuthority issues certificates for names that are not public. Browsers do not support the keys of the
@@ -309,4 +360,39 @@ type HostNameFacts struct {
 	Certificate *Validity `json:"certificate,omitempty"` // nil: there is none
 	// Problem is why the secret's certificate is of no use, or why the last order has failed.
 	Problem string `json:"problem,omitempty"`
+}
+
+// CertificateReplacement says what is left of the replacement of certificates and of the ACME account.
+type CertificateReplacement struct {
+	// Hosts has the host names whose certificates await their replacement or revocation, sorted.
+	Hosts []PendingCertificate `json:"hosts,omitempty"`
+	// Account is set while the ACME account awaits its replacement, or a former account its deactivation.
+	Account *PendingAccount `json:"account,omitempty"`
+	// Supplied has the host names with certificates that a user has supplied, sorted. Only a user can replace those.
+	Supplied []SuppliedCertificate `json:"supplied,omitempty"`
+	// Irrevocable has the host names with certificates of the front door's own authority, sorted. That authority
+	// cannot revoke, so browsers accept a former certificate for as long as they trust the authority.
+	Irrevocable []string `json:"irrevocable,omitempty"`
+}
+
+// Done reports whether the leader has nothing left to replace, revoke or deactivate.
+func (r *CertificateReplacement) Done() bool { return len(r.Hosts) == 0 && r.Account == nil }
+
+// PendingCertificate is a host name whose certificate awaits its replacement or revocation.
+type PendingCertificate struct {
+	Host string `json:"host"`
+	// Replaced means that the old certificate no longer serves, and only its revocation is left.
+	Replaced bool   `json:"replaced,omitempty"`
+	Problem  string `json:"problem,omitempty"` // of the last attempt; the leader tries again
+}
+
+// PendingAccount is an ACME account whose replacement has not ended.
+type PendingAccount struct {
+	Problem string `json:"problem,omitempty"` // of the last attempt, with what a user can do
+}
+
+// SuppliedCertificate is a host name whose certificate is in a user's secret.
+type SuppliedCertificate struct {
+	Host   string `json:"host"`
+	Secret string `json:"secret"`
 }
