@@ -27,6 +27,9 @@ const (
 	maxFacts   = 256  // entries of a list or map in NodeInfo
 	maxVolumes = 4096 // volumes in NodeInfo
 
+	maxCPUs   = 1 << 16 // in NodeInfo; the scheduler multiplies it
+	maxMemory = 1 << 50 // bytes in NodeInfo
+
 	maxTunnelKeys = 2 // of the current and the next epoch
 )
 
@@ -144,7 +147,9 @@ func (i NodeInfo) Bounded() NodeInfo {
 	for _, fact := range []*string{&i.OS, &i.Arch, &i.Kernel, &i.EngineVersion, &i.OrchVersion, &i.Datapath, &i.Issuer, &i.GossipRing, &i.MetricsAddr} {
 		*fact = cut(*fact, maxFact)
 	}
-	i.NetworkError = cut(i.NetworkError, maxMessage)
+	i.NetworkError, i.MirrorLacks = cut(i.NetworkError, maxMessage), cut(i.MirrorLacks, maxMessage)
+	i.CPUs = min(max(i.CPUs, 0), maxCPUs)
+	i.MemoryBytes = min(max(i.MemoryBytes, 0), maxMemory)
 	i.PublicRanges = i.PublicRanges[:min(len(i.PublicRanges), maxFacts)]
 	i.MoreVolumes = i.MoreVolumes || len(i.Volumes) > maxVolumes || len(i.SharedVolumes) > maxVolumes
 	i.VolumeDrivers, i.LogDrivers, i.Volumes = boundedList(i.VolumeDrivers, maxFacts), boundedList(i.LogDrivers, maxFacts), boundedList(i.Volumes, maxVolumes)

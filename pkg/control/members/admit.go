@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
@@ -89,8 +88,8 @@ func (s *Server) Admit(ctx context.Context, req *api.AdmitRequest) (*api.AdmitRe
 	}, nil
 }
 
-// PlanAdmit adds a node, or updates the member that it was before. A node cannot choose its
-// own role, state or labels.
+// PlanAdmit adds a node, or updates the member that it was before. A node describes only its machine: see
+// withMachine.
 func PlanAdmit(snap *api.Snapshot, node api.Node, role api.Role) ([]api.Change, error) {
 	for _, other := range api.Sorted(snap.Nodes) {
 		if other.ID != node.ID && other.SharesAddr(&node) {
@@ -98,9 +97,7 @@ func PlanAdmit(snap *api.Snapshot, node api.Node, role api.Role) ([]api.Change, 
 				"node %s (%s) already has the address %s: if it is a former node on this machine, run `orch node rm %s` on a manager first", other.Hostname, other.ID, other.Addr, other.ID)
 		}
 	}
-	node.Meta, node.Role, node.Availability, node.State, node.Labels = api.Meta{}, role, api.AvailabilityActive, api.NodeDown, nil
-	node.JoinedAt = time.Time{}
-	node.Info = node.Info.Bounded()
+	member := api.Node{ID: node.ID, Key: node.Key, Role: role, Availability: api.AvailabilityActive, State: api.NodeDown}
 	if old := snap.Nodes[node.ID]; old != nil {
 		switch {
 		case !bytes.Equal(old.Key, node.Key):
@@ -110,9 +107,21 @@ func PlanAdmit(snap *api.Snapshot, node api.Node, role api.Role) ([]api.Change, 
 		case old.Role != role:
 			return nil, api.Errorf(api.CodeConflict, "this node was admitted as a %s before: join with the token for a %s", old.Role, old.Role)
 		}
-		node.Meta, node.Labels, node.Availability, node.JoinedAt = old.Meta, old.Labels, old.Availability, old.JoinedAt
+		member = *old
 	}
-	return []api.Change{{Node: &node}}, nil
+	return []api.Change{{Node: withMachine(member, &node)}}, nil
+}
+
+// withMachine returns a member with the fields that a joining node may set. All other fields are the managers'. Tunnel keys
+// are left to the node's reports, which cannot take another node's key.
+func withMachine(member api.Node, joining *api.Node) *api.Node {
+	member.Hostname = joining.Hostname
+	member.Addr, member.APIPort, member.GossipPort = joining.Addr, joining.APIPort, joining.GossipPort
+	member.Info = joining.Info.Bounded()
+	if reported := member.Info.Encryption; reported != nil {
+		member.Info.Encryption = &api.Encryption{Lacks: reported.Lacks}
+	}
+	return &member
 }
 
 // AddToGroup adds an admitted manager to the Raft group. The node calls it after Admit, once
