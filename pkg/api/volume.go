@@ -151,41 +151,6 @@ func (i *NodeInfo) LacksLocalVolume(name string) bool {
 	return i.EngineVersion != "" && !isCut && !i.HasVolume(name)
 }
 
-// SharedVolumes are the volumes and drivers with the same content on every node, as reported.
-type SharedVolumes struct {
-	Nodes   map[string][]NodeID // nodes that list a volume, by name
-	drivers map[string]bool
-}
-
-// SharedVolumes collects the nodes' reports. A volume does not count as shared if a node has one of
-// that name for itself, because its data would be left behind.
-func (s *Snapshot) SharedVolumes() SharedVolumes {
-	shared := SharedVolumes{Nodes: map[string][]NodeID{}, drivers: map[string]bool{}}
-	for _, n := range s.Nodes {
-		for _, volume := range n.Info.SharedVolumes {
-			shared.Nodes[volume] = append(shared.Nodes[volume], n.ID)
-		}
-		for _, driver := range n.Info.SharedDrivers {
-			shared.drivers[DriverName(driver)] = true
-		}
-	}
-	if len(shared.Nodes) == 0 {
-		return shared
-	}
-	for _, n := range s.Nodes {
-		for _, volume := range n.Info.Volumes {
-			delete(shared.Nodes, volume)
-		}
-	}
-	return shared
-}
-
-// Has reports whether m's volume has the same content on every node. Name is its name with
-// placeholders filled in.
-func (s SharedVolumes) Has(m *Mount, name string) bool {
-	return m.Shared || s.drivers[DriverName(m.Driver)] || len(s.Nodes[name]) > 0
-}
-
 // DriverName returns the shortest name of a volume or log driver. The engine calls an installed
 // plug-in NAME:TAG, and users leave out the tag "latest".
 func DriverName(name string) string { return strings.TrimSuffix(name, ":latest") }

@@ -13,6 +13,10 @@ import (
 // isRestored reports whether the cluster was ever restored or recovered.
 func (r *Records) isRestored() bool { return r.snap.Cluster != nil && r.snap.Cluster.Epoch != 0 }
 
+// mayKnowMore reports whether a node's stamps may tell of moves and restores that the state lacks. A state that was never
+// restored has all of them, so a worker's stamp then says nothing about the copies of other nodes.
+func (r *Records) mayKnowMore(n *api.Node) bool { return r.isRestored() || n.Role == api.RoleManager }
+
 // Dispute says that a slot's data was moved or restored after the time of the cluster's state. Its tasks wait until a
 // user chooses a copy, because tasks may have written to both since.
 type Dispute struct {
@@ -33,8 +37,15 @@ func (r *Records) Dispute(name string, slot int) (dispute *Dispute) {
 		return nil
 	}
 	latest := max(v.latest(slot), c.Joined)
+	var admitted uint64 // the newest generation that the copy's own node has heard of
+	if own := r.snap.Nodes[c.Node]; own != nil {
+		admitted = own.Info.Stamps[name].Latest
+	}
 	for _, n := range r.snap.Nodes {
 		stamp := n.Info.Stamps[name]
+		if stamp.Latest > admitted && !r.mayKnowMore(n) {
+			continue
+		}
 		if stamp.Latest < latest || stamp.Latest == latest && dispute == nil || !slices.Contains(stamp.Slots, slot) {
 			continue
 		}

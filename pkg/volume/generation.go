@@ -65,7 +65,9 @@ func (r *Records) nextNumber(v *Volume, now time.Time) uint64 {
 		number = max(number, c.Generation.Number+1)
 	}
 	for _, n := range r.snap.Nodes {
-		number = max(number, n.Info.Stamps[v.Name].Latest+1)
+		if r.mayKnowMore(n) || slices.Contains(v.nodes(), n.ID) {
+			number = max(number, n.Info.Stamps[v.Name].Latest+1)
+		}
 	}
 	return number
 }
