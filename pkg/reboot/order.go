@@ -26,10 +26,11 @@ func haltedOn(snap *api.Snapshot, id api.NodeID) []api.TaskID {
 	return h.Tasks
 }
 
-// planHalted records the end of a task.
+// planHalted records the end of one of a node's own tasks.
 func planHalted(snap *api.Snapshot, id api.NodeID, task api.TaskID) ([]api.Change, error) {
 	known := haltedOn(snap, id)
-	if !ShutsDown(snap, id) || slices.Contains(known, task) {
+	isOwn := snap.Tasks[task] != nil && snap.Tasks[task].NodeID == id
+	if !isOwn || !ShutsDown(snap, id) || slices.Contains(known, task) {
 		return nil, nil
 	}
 	return haltedRecords.Put(snap, string(id), &halted{Tasks: append(known, task)})

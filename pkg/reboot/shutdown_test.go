@@ -143,3 +143,17 @@ func TestNoTaskMovesToAMachineThatShutsDown(t *testing.T) {
 	s.tell("n1", HandOver, Leave, Return)
 	s.want(api.AvailabilityActive, "")
 }
+
+// All nodes get the record of the halted tasks, so a node must not fill it at will.
+func TestNodeHaltsOnlyItsOwnTasks(t *testing.T) {
+	s := newState(t)
+	s.addService("own", "n1")
+	s.addService("foreign", "n2")
+	s.tell("n1", Announce)
+	for _, task := range []api.TaskID{"t0", "t1", "unknown"} {
+		s.commit(PlanNotice(s.Snapshot, &Notice{Node: "n1", Kind: Halted, Task: task}))
+	}
+	if got := haltedOn(s.Snapshot, "n1"); len(got) != 1 || got[0] != "t0" {
+		t.Errorf("the halted tasks are %q, want only t0", got)
+	}
+}

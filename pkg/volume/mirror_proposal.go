@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"strings"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -44,6 +45,24 @@ const (
 	Unlink ProposalKind = "unlink"
 	Report ProposalKind = "report"
 )
+
+// maxProposedText limits each text of a proposal, in bytes.
+const maxProposedText = 4096
+
+// Bounded returns the proposal with long texts cut. All nodes get the records that are made from it.
+func (p Proposal) Bounded() *Proposal {
+	damage := &p.Status.Damage
+	texts := []*string{&p.Why, &p.Mounted.Volume, &p.Copy.ID, &p.Status.Obstacle, &p.Status.Cramped.Hostname, &damage.DifferedFiles}
+	for _, incident := range []*MirrorIncident{&damage.Repaired, &damage.Unreadable, &damage.Overtaken} {
+		texts = append(texts, &incident.Hostname, &incident.Files)
+	}
+	for _, text := range texts {
+		if len(*text) > maxProposedText {
+			*text = strings.ToValidUTF8((*text)[:maxProposedText], "")
+		}
+	}
+	return &p
+}
 
 // Verdict answers a Proposal.
 type Verdict struct {
@@ -119,7 +138,7 @@ func refusal(snap *api.Snapshot, m *api.Mirror, p *Proposal) string {
 		return "the cluster was recovered or restored"
 	case p.Kind == ShowCopy:
 		return ""
-	case p.Kind == End && m.Order == api.MirrorDrop:
+	case p.Kind == End && m.Order == api.MirrorDrop && p.Why == "":
 		return ""
 	case p.Kind == Unlink && p.Node == m.Second.Node:
 		return ""

@@ -59,7 +59,7 @@ func propose(ctx context.Context, m *feature.Manager, p *volume.Proposal) (*volu
 		return nil, err
 	}
 	if verdict.Refusal == "" && p.Kind != volume.Report {
-		m.Log.Info("mirror changed", "volume", p.Volume, "node", p.Node, "step", p.Kind, "epoch", verdict.Mirror.Epoch, "why", p.Why)
+		m.Log.Info("mirror changed", "volume", p.Volume, "node", p.Node, "step", p.Kind, "epoch", verdict.Mirror.Epoch, "why", p.Bounded().Why)
 	}
 	verdict.Version.Index = index
 	return verdict, nil

@@ -258,6 +258,7 @@ func movesBySwitch(t *api.Transfer, name string) bool {
 
 // Judge answers a proposal, and returns its changes.
 func Judge(snap *api.Snapshot, p *volume.Proposal, now time.Time) (volume.Verdict, []api.Change, error) {
+	p = p.Bounded()
 	verdict := volume.Verdict{Version: snap.Version()}
 	changes, err := volume.PlanProposal(snap, p, now)
 	switch {
