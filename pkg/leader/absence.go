@@ -124,7 +124,7 @@ func (t *Tracker) Behind(node *api.Node) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c := t.nodes[node.ID]
-	return t.leads && node.State == api.NodeReady && c.heard.Sub(c.advanced) > ackPatience
+	return t.leads && node.State == api.NodeReady && c.heard.After(c.patienceEnds())
 }
 
 // Unawaited returns the hostnames of the nodes that may serve clients with an old plan, because the cluster has

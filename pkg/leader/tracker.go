@@ -15,6 +15,8 @@ const (
 	ackWindow = 2 * time.Second
 	// ackPatience is how long the cluster waits for a node that reports but makes no progress.
 	ackPatience = 5 * time.Second
+	// lagLimit is how long the cluster waits for one acknowledgement, whatever progress the node reports meanwhile.
+	lagLimit = time.Minute
 	// unheardLease is the minimum lease of nodes that this manager's process has never heard of.
 	// After a recovery or a restore, they may have to find the manager at a new address.
 	unheardLease = 15 * time.Second
@@ -33,6 +35,8 @@ type contact struct {
 	gossiped time.Time // last sign of life by gossip
 	acked    api.Index
 	advanced time.Time // when acked last grew or was complete, or the node returned
+	owes     api.Index // the newest index at owedAt
+	owedAt   time.Time // when the node last acknowledged what it owed; zero before its first report in this term
 	heard    time.Time // last report that this manager received as the leader
 	unheard  bool      // no sign of life before this manager's term, and no report since
 	left     time.Time // last report before the end of the lease; zero while the node is ready
@@ -54,13 +58,22 @@ func (c contact) lastSign() time.Time {
 
 // ackUntil is when the cluster stops waiting for the node's acknowledgements, if nothing changes.
 func (c contact) ackUntil() time.Time {
-	return slices.MinFunc([]time.Time{c.seen().Add(ackWindow), c.advanced.Add(ackPatience)}, time.Time.Compare)
+	return slices.MinFunc([]time.Time{c.seen().Add(ackWindow), c.patienceEnds()}, time.Time.Compare)
+}
+
+// patienceEnds is when a node that goes on reporting counts as behind, if it does not catch up.
+func (c contact) patienceEnds() time.Time {
+	end := c.advanced.Add(ackPatience)
+	if limit := c.owedAt.Add(lagLimit); !c.owedAt.IsZero() && limit.Before(end) {
+		return limit
+	}
+	return end
 }
 
 // pause removes a suspension of this process, which ends now, from the node's silence. It does not
 // change heard: the node's fence kept running.
 func (c *contact) pause(away time.Duration, now time.Time) {
-	for _, at := range []*time.Time{&c.reported, &c.gossiped, &c.advanced, &c.left, &c.kernel.answered} {
+	for _, at := range []*time.Time{&c.reported, &c.gossiped, &c.advanced, &c.owedAt, &c.left, &c.kernel.answered} {
 		if at.IsZero() {
 			continue
 		}
@@ -117,6 +130,10 @@ func (t *Tracker) Reported(id api.NodeID, acked, latest api.Index, now time.Time
 	news := back || acked > c.acked
 	if news || acked >= latest {
 		c.advanced = now
+	}
+	wasAway := now.Sub(c.reported) > lagLimit/2
+	if acked >= c.owes || wasAway {
+		c.owes, c.owedAt = latest, now
 	}
 	c.reported, c.acked, c.unheard, c.kernel = now, acked, false, kernel{}
 	c.doubted = false
@@ -216,6 +233,7 @@ func (t *Tracker) Lead(term uint64, nodes map[api.NodeID]*api.Node, now time.Tim
 			c.reported, c.unheard = now, true
 		}
 		c.acked, c.advanced, c.left, c.kernel = 0, now, time.Time{}, kernel{}
+		c.owes, c.owedAt = 0, time.Time{}
 		c.expired = false
 		t.nodes[id] = c
 	}

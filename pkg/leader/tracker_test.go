@@ -59,6 +59,24 @@ func TestAcked(t *testing.T) {
 				tr.Reported("b", 7, 10, at(time.Duration(i)*500*time.Millisecond))
 			}
 		}, 5600 * time.Millisecond, 10},
+		{"not forever for a node that goes back and forth", ready, func(tr *Tracker) {
+			for i := range 70 {
+				tr.Reported("a", 10, 10, at(time.Duration(i)*time.Second))
+				tr.Reported("b", api.Index(6+i%2), 10, at(time.Duration(i)*time.Second))
+			}
+		}, 69 * time.Second, 10},
+		{"not forever for a node that returns again and again", ready, func(tr *Tracker) {
+			for i := range 24 {
+				tr.Reported("a", 10, 10, at(time.Duration(i)*3*time.Second))
+				tr.Reported("b", 7, 10, at(time.Duration(i)*3*time.Second))
+			}
+		}, 69 * time.Second, 10},
+		{"for a node that is always a little behind", ready, func(tr *Tracker) {
+			for i := range api.Index(66) {
+				tr.Reported("a", 100, 100, at(time.Duration(i)*time.Second))
+				tr.Reported("b", i/8, i/8+2, at(time.Duration(i)*time.Second))
+			}
+		}, 65 * time.Second, 8},
 		{"for a node that is alive by gossip alone", ready, func(tr *Tracker) {
 			tr.Reported("b", 7, 10, at(0))
 			tr.Reported("a", 10, 10, at(2500*time.Millisecond))
