@@ -26,7 +26,7 @@ func TestDoorSecrets(t *testing.T) {
 	ctx := deadline(t)
 	entrance, other := s.member(t, api.RoleWorker), s.member(t, api.RoleWorker)
 	door := &api.Task{ID: "d", ServiceID: "door", ServiceName: api.DoorServiceName, NodeID: entrance.node.ID,
-		Spec: api.TaskSpec{Door: true}, Status: api.TaskStatus{State: api.TaskRunning}}
+		Desired: api.DesiredRun, Spec: api.TaskSpec{Door: true}, Status: api.TaskStatus{State: api.TaskRunning}}
 	secret := func(name, id, text string) api.Change {
 		return api.Change{File: &api.File{ID: api.FileID(id), Class: api.ClassSecret, Name: name, Data: []byte(text)}}
 	}

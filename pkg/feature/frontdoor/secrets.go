@@ -13,6 +13,7 @@ import (
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/acme/certs"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/network"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/wait"
 )
@@ -50,11 +51,17 @@ func (s server) secrets(ctx context.Context, _ *api.Empty, send func(*api.DoorSe
 	}
 }
 
-// hasDoor reports whether a front door of the node has not ended.
+// hasDoor reports whether a node is meant to run a front door. One that is stopping goes on with the secrets that it has.
+// The node's settings count at once, because a node that does not report can keep its task from ending.
 func hasDoor(snap *api.Snapshot, node api.NodeID) bool {
+	n := snap.Nodes[node]
+	if n == nil || n.Availability == api.AvailabilityDrain || !network.Entrances(snap).Matches(n) {
+		return false
+	}
 	for _, t := range snap.Tasks {
-		if t.Spec.Door && t.NodeID == node && !t.HasEnded() {
-			return snap.Nodes[node] != nil
+		isWanted := t.Desired == api.DesiredRun && !t.HasEnded()
+		if t.Spec.Door && t.NodeID == node && isWanted {
+			return true
 		}
 	}
 	return false
@@ -86,7 +93,7 @@ func concernsDoor(d store.Delta, node api.NodeID) bool {
 		switch {
 		case c.File != nil && c.File.Class != api.ClassConfig && c.File.Class != api.ClassRelease,
 			c.Task != nil && c.Task.Spec.Door && c.Task.NodeID == node,
-			c.Node != nil && c.Node.ID == node && c.Delete:
+			c.Node != nil && c.Node.ID == node:
 			return true
 		case c.Service != nil:
 			var before []api.HTTPRoute
