@@ -22,7 +22,7 @@ import (
 )
 
 // records has the floating addresses, with the address as the ID.
-var records = api.RecordKind[api.FloatingAddress]{Name: network.FloatingKind, Shared: true}
+var records = network.FloatingRecords
 
 // New returns the feature of the node that has this keeper.
 func New(k *Keeper) feature.Feature {
@@ -109,13 +109,11 @@ const (
 
 // excluded returns why a node's settings keep an address with these labels away, or "".
 func excluded(snap *api.Snapshot, n *api.Node, labels map[string]string) string {
-	if entrances := network.Entrances(snap); len(labels) == 0 && !entrances.Matches(n) {
-		return noEntrance
-	}
-	for key, want := range labels {
-		if value, has := n.Labels[key]; !has || value != want {
-			return lacksLabel
+	if !network.MayHold(snap, n, labels) {
+		if len(labels) == 0 {
+			return noEntrance
 		}
+		return lacksLabel
 	}
 	if n.Availability == api.AvailabilityDrain {
 		return isDrained

@@ -8,6 +8,7 @@ import (
 	"context"
 	"log/slog"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -43,7 +44,8 @@ const (
 	afterLimit = 10 * time.Second
 )
 
-// FollowHolder answers the new holder of an address.
+// FollowHolder answers the new holder of an address. It refuses a node whose labels keep the address away. A drained node
+// may still hold the address for a while.
 func (k *Keeper) FollowHolder(ctx context.Context, req *api.FollowHolderRequest) (*api.OpenFlows, error) {
 	view, caller := k.View(), rpc.CallerOf(ctx).Node
 	if view == nil {
@@ -52,8 +54,15 @@ func (k *Keeper) FollowHolder(ctx context.Context, req *api.FollowHolderRequest)
 	if view.Nodes[caller] == nil || !view.Nodes[caller].Addr.Is4() {
 		return nil, api.Errorf(api.CodeDenied, "the caller is not a known node of this cluster")
 	}
-	if !network.IsFloating(view, req.Addr) {
+	floating, err := network.FloatingRecords.Get(view, req.Addr.String())
+	if err != nil {
+		return nil, err
+	}
+	if floating == nil {
 		return nil, api.Errorf(api.CodeNotFound, "%s is not a floating address", req.Addr)
+	}
+	if n := view.Nodes[caller]; !network.MayHold(view, n, floating.Labels) {
+		return nil, api.Errorf(api.CodeDenied, "the labels of node %s do not let it hold %s", n.Hostname, req.Addr)
 	}
 	open, err := k.Dataplane.FollowHolder(req.Addr, view.Nodes[caller].Addr)
 	return &api.OpenFlows{Flows: open}, err
@@ -81,6 +90,7 @@ func (k *Keeper) collect(ctx context.Context, addr netip.Addr, limit time.Durati
 	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	suspects := k.Suspects()
+	homes := nodesOfTasks(view)
 	var asking sync.WaitGroup
 	for _, n := range view.Nodes {
 		if n.ID != k.Node && (suspects[n.ID] || n.State == api.NodeDown) {
@@ -88,6 +98,7 @@ func (k *Keeper) collect(ctx context.Context, addr netip.Addr, limit time.Durati
 		}
 		asking.Go(func() {
 			open, err := k.ask(limited, n, addr, view.Nodes[k.Node].Addr)
+			open = slices.DeleteFunc(open, func(f api.OpenFlow) bool { return homes[f.Task] != "" && homes[f.Task] != n.ID })
 			if len(open) > 0 && err == nil {
 				err = k.Dataplane.AdoptFlows(addr, open)
 			}
@@ -97,6 +108,17 @@ func (k *Keeper) collect(ctx context.Context, addr netip.Addr, limit time.Durati
 		})
 	}
 	asking.Wait()
+}
+
+// nodesOfTasks returns the node of each task's address. A node's answer counts only for its own tasks.
+func nodesOfTasks(view *api.Snapshot) map[netip.Addr]api.NodeID {
+	nodes := map[netip.Addr]api.NodeID{}
+	for _, t := range view.Tasks {
+		if t.Endpoint.Addr.IsValid() && t.Endpoint.State != api.EndpointGone {
+			nodes[t.Endpoint.Addr] = t.NodeID
+		}
+	}
+	return nodes
 }
 
 func (k *Keeper) ask(ctx context.Context, n *api.Node, addr, self netip.Addr) ([]api.OpenFlow, error) {
