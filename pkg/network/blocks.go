@@ -18,19 +18,37 @@ var BlockRecords = api.RecordKind[Blocks]{Name: api.BlockKind, Format: api.Forma
 
 // Blocklist decodes the blocks and the blocked lists of a series of states. The zero value is ready.
 type Blocklist struct {
-	single singleBlocks
-	listed listedBlocks
-	ranges []netip.Prefix
+	single  singleBlocks
+	listed  listedBlocks
+	workers addrset.Set // their addresses, if there are single blocks
+	ranges  []netip.Prefix
 }
 
 // Of returns all blocked ranges. The result is the same slice until a block changes. The caller must not change it.
 func (b *Blocklist) Of(view *api.Snapshot) []netip.Prefix {
 	singleChanged, listedChanged := b.single.read(view), b.listed.read(view)
-	if singleChanged || listedChanged {
+	var workers addrset.Set
+	if len(b.single.ranges) > 0 {
+		workers = workerAddrs(view)
+	}
+	if singleChanged || listedChanged || !slices.Equal(workers, b.workers) {
 		// A trusted list may gain an address that has a block. The block would shut out all clients of that proxy.
-		b.ranges = append(b.listed.proxies.CutFrom(b.single.ranges), b.listed.ranges...)
+		spared := addrset.Of(b.listed.proxies, workers)
+		b.ranges = append(spared.CutFrom(b.single.ranges), b.listed.ranges...)
+		b.workers = workers
 	}
 	return b.ranges
+}
+
+// workerAddrs returns the workers' addresses, which a block skips. A block with a manager's address is refused instead.
+func workerAddrs(view *api.Snapshot) addrset.Set {
+	var addrs []netip.Prefix
+	for _, n := range view.Nodes {
+		if n.Role == api.RoleWorker {
+			addrs = append(addrs, single(n.Addr))
+		}
+	}
+	return addrset.Of(addrs)
 }
 
 // SingleBlocks returns the ranges that `orch net block` has blocked.

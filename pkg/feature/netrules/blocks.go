@@ -85,8 +85,11 @@ func planBlocks(snap *api.Snapshot, req *api.BlockRequest, now time.Time) ([]api
 	}
 	if req.Remove {
 		res.Warnings = append(stillBlocked(&all, req.Clients), stillListed(snap, req.Clients)...)
-	} else if err := checkBlocks(snap, all.count(), req.Clients); err != nil {
-		return nil, nil, err
+	} else {
+		if err := checkBlocks(snap, all.count(), req.Clients); err != nil {
+			return nil, nil, err
+		}
+		res.Warnings = append(sparedWorkers(snap, req.Clients), olderWorkers(snap, api.FeatureNetRules)...)
 	}
 	if all.err != nil {
 		return nil, nil, all.err
@@ -140,7 +143,8 @@ func store(snap *api.Snapshot, id string, blocks *network.Blocks) ([]api.Change,
 	return network.BlockRecords.Put(snap, id, blocks)
 }
 
-// checkBlocks refuses new blocks that would shut out the cluster itself, or all clients of a proxy.
+// checkBlocks refuses new blocks that would shut out the cluster itself, or all clients of a proxy. A worker is no reason to
+// refuse, because it reports its address and its version itself.
 func checkBlocks(snap *api.Snapshot, total int, added []netip.Prefix) error {
 	if total > MaxBlocks {
 		return api.Errorf(api.CodeInvalid, "that would be %d blocks: at most %d are possible; block ranges, or remove blocks with `orch net unblock`", total, MaxBlocks)
@@ -150,7 +154,7 @@ func checkBlocks(snap *api.Snapshot, total int, added []netip.Prefix) error {
 		what  string
 	}
 	var spared []own
-	for _, n := range find.Nodes(snap) {
+	for _, n := range snap.Managers() {
 		spared = append(spared, own{netip.PrefixFrom(n.Addr, n.Addr.BitLen()), "node " + n.Hostname})
 	}
 	pool, _ := netip.ParsePrefix(snap.Cluster.Pool) // an invalid range overlaps nothing
@@ -174,7 +178,27 @@ func checkBlocks(snap *api.Snapshot, total int, added []netip.Prefix) error {
 	if len(refused) > 0 {
 		return api.Errorf(api.CodeInvalid, "nothing was blocked: %s; name only the clients", strings.Join(refused, ", "))
 	}
-	return api.NeedUpgrade(find.Nodes(snap), api.FeatureNetRules)
+	return api.NeedUpgrade(snap.Managers(), api.FeatureNetRules)
+}
+
+// sparedWorkers returns a warning for each worker whose address is in one of the ranges. Nodes skip that address.
+func sparedWorkers(snap *api.Snapshot, added []netip.Prefix) (warnings []string) {
+	for _, n := range find.Nodes(snap) {
+		if slices.ContainsFunc(added, func(r netip.Prefix) bool { return r.Contains(n.Addr) }) {
+			warnings = append(warnings, fmt.Sprintf("%s is not blocked while it is the address of node %s", n.Addr, n.Hostname))
+		}
+	}
+	return warnings
+}
+
+// olderWorkers returns a warning for each node that lacks the feature of a block. The caller has checked the managers.
+func olderWorkers(snap *api.Snapshot, needed api.NodeFeature) (warnings []string) {
+	for _, n := range find.Nodes(snap) {
+		if !n.Info.Has(needed) {
+			warnings = append(warnings, "node "+n.Hostname+" runs an older version of orch, and ignores the block: upgrade it with `orch cluster upgrade`")
+		}
+	}
+	return warnings
 }
 
 // stillBlocked names the first wider block that has one of the unblocked ranges.

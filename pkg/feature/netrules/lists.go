@@ -46,7 +46,11 @@ func planList(snap *api.Snapshot, req *api.SetListRequest) ([]api.Change, *api.S
 		return nil, nil, err
 	}
 	if stored == nil || next.Blocked && !old.Blocked { // a list that exists stays current for the other nodes
-		if err := api.NeedUpgrade(find.Nodes(snap), api.FeatureLists); err != nil {
+		mustKnow := find.Nodes(snap)
+		if next.Blocked { // as in checkBlocks
+			mustKnow = snap.Managers()
+		}
+		if err := api.NeedUpgrade(mustKnow, api.FeatureLists); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -63,10 +67,11 @@ func planList(snap *api.Snapshot, req *api.SetListRequest) ([]api.Change, *api.S
 		return nil, nil, err
 	}
 	res.Added, res.Removed = countMissing(next.Ranges, old.Ranges), countMissing(old.Ranges, next.Ranges)
+	res.Warnings = append(feature.FormatWarnings(snap, changes...), trustsAll(snap, req.Name, next)...)
 	if next.Blocked {
 		res.Spared = countOverlaps(next.Ranges, network.Spared(after))
+		res.Warnings = append(res.Warnings, olderWorkers(snap, api.FeatureLists)...)
 	}
-	res.Warnings = append(feature.FormatWarnings(snap, changes...), trustsAll(snap, req.Name, next)...)
 	return changes, res, nil
 }
 
