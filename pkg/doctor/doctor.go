@@ -74,6 +74,7 @@ const (
 	seeTable    = onCall + "a-table-of-connections-is-full"
 	seeBypassed = onCall + "a-port-is-open-despite-the-firewall"
 	seeOutbound = onCall + "tasks-do-not-reach-the-outside"
+	seeRename   = onCall + "rename-a-node"
 	seePool     = onCall + "another-machine-has-an-address-of-the-pool"
 )
 
@@ -174,6 +175,7 @@ func Evaluate(answers *api.Answers[api.NodeFacts]) []Finding {
 	for _, f := range distances(trips) {
 		add(f.Node, "distance", seeDistance, f)
 	}
+	add(Cluster, "node names", seeRename, equalNames(answers, alive)...)
 	add(Cluster, "host names", seeHostName, hostNames(hosts)...)
 	add(Cluster, "users", seeAccess, accessFiles(users)...)
 	add(Cluster, "backups", seeBackup, backupWarnings(answers)...)
