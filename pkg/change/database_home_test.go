@@ -2,12 +2,14 @@ package change_test
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/compose"
+	"github.com/orch-dev/orch/pkg/database"
 )
 
 const runsOnN1 = "shop_db.1 postgres:17 on n1"
@@ -262,5 +264,29 @@ func TestWayOutWithSidecars(t *testing.T) {
 		if live := c.live(); len(live) != 2 || !strings.HasSuffix(live[0], " on n3") || !strings.HasSuffix(live[1], " on n3") {
 			t.Errorf("after the way out: %q", live)
 		}
+	}
+}
+
+// A reinstalled machine, or any worker that joins, can have the name of a database's node without having its files.
+func TestDatabaseInAPathWaitsBesideANamesake(t *testing.T) {
+	c := newCluster(t, 2, 1)
+	c.do(c.databases(postgres("db", "/srv/db", "deploy: {placement: {constraints: [node.hostname==n1]}}")))
+	namesake := *c.snap().Nodes["n1"]
+	namesake.ID, namesake.Meta = "namesake", api.Meta{}
+	c.lose("n1")
+	c.do(change.RemoveNode{Node: "n1", Volumes: api.VolumesAwaited})
+	c.commit(api.Change{Node: &namesake})
+	c.settle()
+	c.wantWaiting()
+
+	c.startAtOnce(runDB("", "psql"))
+	for _, task := range c.snap().Tasks {
+		if task.NodeID == namesake.ID {
+			t.Errorf("%s has gone to the other machine", task.Name())
+		}
+	}
+	c.followWayOut(database.HomeOf(c.snap(), c.snap().ServiceByName("shop_db"), 1).WayOut(), "n2")
+	if live := c.live(); !slices.Contains(live, "shop_db.1 postgres:17 on namesake") {
+		t.Errorf("after the way out: %q", live)
 	}
 }

@@ -25,7 +25,7 @@ func (e Run) apply(p *Plan) error {
 	next.Spec.Task.Attended.Session.At = p.in.Now
 	if home := database.HomeOf(p.after, svc, 1); home != nil && home.Owner == "" { // other nodes have other files in that path
 		placement := &next.Spec.Placement
-		onHome := api.Constraint{Key: "node.hostname", Op: api.OpEqual, Value: home.Hostname}
+		onHome := api.Constraint{Key: "node.id", Op: api.OpEqual, Value: string(home.Node)}
 		placement.Constraints = changedConstraints(placement.Constraints, []api.Constraint{onHome}, nil)
 	}
 	if other := database.Read(p.after, nil).Beside(next); other != nil {

@@ -103,14 +103,14 @@ func (h *Home) binds() bool {
 }
 
 // isLeft reports whether the user has chosen another node: the constraints name it, or their label has moved to it.
-// It is no choice if a node only remains, as after the removal or the demotion of the home.
+// It is no choice if a node only remains, as after the removal or the demotion of the home, or only has the home's name.
 func (h *Home) isLeft() bool {
 	placement := h.service.Spec.Placement
 	suitable := (&State{snap: h.snap}).suitable(&h.service.Spec)
 	if len(suitable) != 1 || suitable[0] == h.Node {
 		return false
 	}
-	if slices.ContainsFunc(placement.Constraints, namesNode) {
+	if slices.ContainsFunc(placement.Constraints, h.namesAnother) {
 		return true
 	}
 	home := h.snap.Nodes[h.Node]
@@ -121,8 +121,21 @@ func (h *Home) isLeft() bool {
 	return strings.HasPrefix(unmet.Key, "node.labels.")
 }
 
-func namesNode(c api.Constraint) bool {
-	return c.Op == api.OpEqual && (c.Key == "node.hostname" || c.Key == "node.id")
+// namesAnother reports whether a constraint that the chosen node satisfies tells that node from the home.
+func (h *Home) namesAnother(c api.Constraint) bool {
+	isOtherName := c.Key == "node.hostname" && !strings.EqualFold(c.Value, h.Hostname)
+	return c.Op == api.OpEqual && (isOtherName || c.Key == "node.id")
+}
+
+// choice returns the constraint by which a user chooses a node, and the words for that node. A node that has taken the
+// name of a removed home is probably the same machine, and only its ID chooses it.
+func (h *Home) choice() (constraint, node string) {
+	for _, n := range api.Sorted(h.snap.Nodes) {
+		if h.snap.Nodes[h.Node] == nil && strings.EqualFold(n.Hostname, h.Hostname) {
+			return "node.id==" + string(n.ID), "the new node " + n.Hostname
+		}
+	}
+	return "node.hostname==NODE", "NODE"
 }
 
 // ownPath returns the path of a service's only server, if nothing says that other nodes have the same files there.
@@ -159,16 +172,17 @@ func (h *Home) WayOut() string {
 	if h.Owner != "" {
 		return "first mount a named volume at " + h.Path + ", and deploy. It then has an empty database, unless you copy the files as `orch doctor` says" + h.volumesToo()
 	}
+	constraint, node := h.choice()
 	if h.sharesNetwork() { // `orch service update` would change the constraints of only one service
-		return "copy the files to that path on another node, make node.hostname==NODE the only constraint of " + spec.Name +
+		return "copy the files to that path on another node, make " + constraint + " the only constraint of " + spec.Name +
 			" and of the services that share its network, and deploy"
 	}
 	command := []string{"orch service update"}
 	for _, c := range spec.Placement.Constraints {
 		command = append(command, "--constraint-rm "+c.String())
 	}
-	command = append(command, "--constraint-add node.hostname==NODE", spec.Name)
-	advice := fmt.Sprintf("`%s` starts it on whatever NODE has in that path, so copy the files there first", strings.Join(command, " "))
+	command = append(command, "--constraint-add "+constraint, spec.Name)
+	advice := fmt.Sprintf("`%s` starts it on whatever %s has in that path, so copy the files there first", strings.Join(command, " "), node)
 	if h.service.Stack != "" {
 		advice += ". Put that constraint into the compose file too"
 	}
