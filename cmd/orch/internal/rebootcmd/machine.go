@@ -8,12 +8,13 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/remote"
+	"github.com/orch-dev/orch/cmd/orch/internal/upgrade"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
 // machine is a node's machine.
 type machine interface {
-	fmt.Stringer
+	upgrade.KeyReader
 	// Look changes nothing. It fails unless the machine's daemon responds.
 	Look(context.Context) (facts, error)
 	// RunCommand runs the user's command. After an error other than a *remote.ScriptError, the command may still run.
@@ -126,4 +127,8 @@ func (m sshMachine) Reboot(ctx context.Context, boot string) error {
 func (m sshMachine) Unlock(ctx context.Context, key string) error {
 	_, err := m.Run(ctx, localOrch+" unlock", strings.NewReader(key+"\n"))
 	return err
+}
+
+func (m sshMachine) UnlockKey(ctx context.Context) (string, error) {
+	return upgrade.SSHMachine(m).UnlockKey(ctx)
 }

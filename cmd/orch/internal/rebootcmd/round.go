@@ -110,6 +110,9 @@ func (r *round) takeTurns(ctx context.Context, turns []api.RebootTurn) error {
 
 func (r *round) takeTurn(ctx context.Context, turn *api.RebootTurn) (err error) {
 	began, m := time.Now(), r.targets.of(turn.Node)
+	if m.unlockKey, err = r.keyFor(ctx, turn); err != nil {
+		return err
+	}
 	oldBoot := turn.Boot
 	if oldBoot == "" || oldBoot == m.Boot { // else an earlier run has rebooted the machine
 		if oldBoot, err = r.leave(ctx, turn); err != nil {
@@ -124,6 +127,25 @@ func (r *round) takeTurn(ctx context.Context, turn *api.RebootTurn) (err error) 
 	}
 	r.say(turn, "done after %v", time.Since(began).Round(time.Second))
 	return nil
+}
+
+// keyFor returns the unlock key if a turn's machine is a manager, and otherwise "".
+func (r *round) keyFor(ctx context.Context, turn *api.RebootTurn) (string, error) {
+	if r.unlockKey == "" {
+		return "", nil
+	}
+	list, err := rpc.Do(ctx, r.client, api.CallNodes, &api.NodesRequest{Nodes: []string{string(turn.Node)}})
+	if err != nil || list.Nodes[0].Role != api.RoleManager {
+		return "", err
+	}
+	m := r.targets.of(turn.Node)
+	if turn.Begun && m.Locked && !r.targets.isDisputed(m) { // an earlier run has checked and restarted this manager
+		return r.unlockKey, nil
+	}
+	if err := upgrade.CheckManager(ctx, m, turn.Hostname, r.unlockKey); err != nil {
+		return "", err
+	}
+	return r.unlockKey, nil
 }
 
 // leave drains a machine, runs the user's command, and begins the reboot. It returns the ID of the boot that ends, or ""
@@ -187,8 +209,10 @@ func (r *round) awaitMachine(ctx context.Context, turn *api.RebootTurn, oldBoot 
 		case now.Boot == oldBoot:
 			m.Close() // the network may go before the connection is closed
 			return errors.New("it has not shut down")
+		case now.Locked && m.unlockKey == "":
+			return errors.New("it asks for the unlock key, but only a manager gets that key: if it has been one, run `orch unlock` there")
 		case now.Locked:
-			return m.Unlock(ctx, r.unlockKey)
+			return m.Unlock(ctx, m.unlockKey)
 		}
 		return nil
 	})

@@ -2,6 +2,7 @@ package rebootcmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -34,12 +35,14 @@ type fakeMachine struct {
 	bootTime     time.Duration
 	commandError error
 	afterReboot  func()
+	isWorker     bool // whatever its facts say
 }
 
 func newSite() *site {
 	s := &site{snap: store.New().Snapshot()}
 	for _, name := range []string{"n1", "n2", "n3"} {
-		n := &api.Node{ID: api.NodeID(name), Hostname: name, State: api.NodeReady, Availability: api.AvailabilityActive}
+		n := &api.Node{ID: api.NodeID(name), Hostname: name, Role: api.RoleManager, State: api.NodeReady, Availability: api.AvailabilityActive}
+		n.Info = n.Info.WithFeatures()
 		s.snap = store.After(s.snap, []api.Change{{Node: n}})
 		s.machines = append(s.machines, &fakeMachine{facts: facts{Node: n.ID, Boot: "boot"}, site: s, bootTime: 2 * time.Minute, afterReboot: func() {}})
 	}
@@ -80,6 +83,19 @@ func (m *fakeMachine) Unlock(_ context.Context, key string) error {
 	m.note(key)
 	m.Locked = false
 	return nil
+}
+
+func (m *fakeMachine) UnlockKey(context.Context) (string, error) {
+	if m.isWorker || m.Locked {
+		return "", errors.New("this node is not a manager")
+	}
+	return "unlock", nil
+}
+
+func (s *site) nodes(_ context.Context, req *api.NodesRequest) (*api.NodeList, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return &api.NodeList{Nodes: []api.NodeEntry{{Node: *s.snap.Nodes[api.NodeID(req.Nodes[0])]}}}, nil
 }
 
 func (s *site) drained() (names string) {
@@ -124,6 +140,7 @@ func (s *site) run(ctx context.Context, opt options, machines ...*fakeMachine) e
 	mux := rpc.NewMux()
 	rpc.Serve(mux, api.CallPlanReboots, s.plan)
 	rpc.Serve(mux, api.CallReboot, s.step)
+	rpc.Serve(mux, api.CallNodes, s.nodes)
 	rpc.Serve(mux, api.CallClusterSettings, func(context.Context, *api.Empty) (*api.ClusterSettings, error) {
 		return &api.ClusterSettings{Autolock: true}, nil
 	})
@@ -135,7 +152,7 @@ func (s *site) run(ctx context.Context, opt options, machines ...*fakeMachine) e
 	}
 	var all targets
 	for _, m := range machines {
-		all = append(all, &target{m, m.facts})
+		all = append(all, &target{machine: m, facts: m.facts})
 	}
 	opt.patience = 15 * time.Minute
 	r := newRound(rpc.NewHandlerClient(mux), all, opt, io.Discard)
@@ -207,4 +224,49 @@ func TestRound(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { synctest.Test(t, func(t *testing.T) { test(t, newSite()) }) })
 	}
+}
+
+func TestWorkerGetsNoUnlockKey(t *testing.T) {
+	for name, test := range map[string]func(*testing.T, *site, *fakeMachine){
+		"it says that it is locked": func(t *testing.T, s *site, worker *fakeMachine) {
+			s.want(t, s.run(t.Context(), options{}, worker), "only a manager gets that key", "reboot n3", "n3")
+			s.want(t, s.run(t.Context(), options{}, worker), "only a manager gets that key", "", "n3")
+		},
+		"it says that it is a manager": func(t *testing.T, s *site, worker *fakeMachine) {
+			worker.Node = "n1"
+			s.want(t, s.run(t.Context(), options{}, worker), "cannot show that it is the manager n1", "", "")
+		},
+		"it says that it is a locked manager": func(t *testing.T, s *site, worker *fakeMachine) {
+			worker.Node, worker.Locked = "n1", true
+			s.want(t, s.run(t.Context(), options{}, worker), "cannot show that it is the manager n1", "", "")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newSite()
+				worker := s.machines[2]
+				s.snap.Nodes[worker.Node].Role, worker.isWorker = api.RoleWorker, true
+				worker.afterReboot = func() { worker.Locked = true }
+				test(t, s, worker)
+			})
+		})
+	}
+}
+
+// A manager that an interrupted run has left locked cannot show the key. It gets the key if no other machine disputes its ID.
+func TestRepeatedRunUnlocksAManager(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSite()
+		manager, worker := s.machines[0], s.machines[2]
+		ctx, interrupt := context.WithCancel(t.Context())
+		manager.afterReboot = func() {
+			manager.Locked = true
+			interrupt()
+		}
+		s.want(t, s.run(ctx, options{}, manager), "interrupted", "reboot n1", "n1")
+
+		worker.facts, worker.isWorker = facts{Node: manager.Node, Boot: "another", Locked: true}, true
+		s.want(t, s.run(t.Context(), options{}, worker, manager), "cannot show that it is the manager n1", "", "n1")
+		s.want(t, s.run(t.Context(), options{}, manager), "", "unlock n1", "")
+	})
 }

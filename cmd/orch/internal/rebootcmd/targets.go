@@ -18,6 +18,7 @@ import (
 type target struct {
 	machine
 	facts
+	unlockKey string // set in its turn, if it is a manager with autolock
 }
 
 type targets []*target
@@ -25,6 +26,11 @@ type targets []*target
 // of returns the machine of a node.
 func (all targets) of(id api.NodeID) *target {
 	return all[slices.IndexFunc(all, func(t *target) bool { return t.Node == id })]
+}
+
+// isDisputed reports whether another machine claims to be a target's node.
+func (all targets) isDisputed(t *target) bool {
+	return slices.ContainsFunc(all, func(other *target) bool { return other.Node == t.Node && other.Boot != t.Boot })
 }
 
 func (all targets) nodes() (ids []api.NodeID) {

@@ -17,7 +17,7 @@ import (
 
 // Machine is a node's machine.
 type Machine interface {
-	fmt.Stringer
+	KeyReader
 	// Look changes nothing. It waits until an earlier run's work on the machine has ended.
 	Look(context.Context) (*Facts, error)
 	// Stage copies the package to the machine, keeps the installed version, and records the cluster's own lease.

@@ -56,6 +56,10 @@ func (u *Upgrader) upgradeNodes(ctx context.Context, p *Plan) error {
 	if err != nil {
 		return err
 	}
+	keys, err := keysOf(ctx, steps, unlockKey)
+	if err != nil {
+		return fmt.Errorf("no node was changed: %w", err)
+	}
 	fmt.Fprintln(u.Out, "Copying the packages, and keeping the installed ones.")
 	if err := each(len(steps), func(i int) error {
 		return steps[i].Machine.Stage(ctx, steps[i].Facts, steps[i].Package, p.Lease)
@@ -75,7 +79,7 @@ func (u *Upgrader) upgradeNodes(ctx context.Context, p *Plan) error {
 			return fmt.Errorf("stopped before node %s: %w", steps[0].Node.Hostname, err)
 		}
 		order(steps, nodes)
-		if err := u.upgradeNode(ctx, &steps[0], unlockKey); err != nil {
+		if err := u.upgradeNode(ctx, &steps[0], keys[steps[0].Node.ID]); err != nil {
 			return err
 		}
 	}

@@ -34,6 +34,8 @@ type site struct {
 	lease  time.Duration
 	staged map[api.NodeID]time.Duration
 	log    []string
+	// impostor is the node as which the machine of a worker answers.
+	impostor api.NodeID
 	// faults replace the result of a node's next installation.
 	faults map[api.NodeID]func() (Result, error)
 }
@@ -131,6 +133,13 @@ func (m machine) Do(_ context.Context, action Action, unlockKey string) (Result,
 	return Result{Outcome: Upgraded}, nil
 }
 
+func (m machine) UnlockKey(context.Context) (string, error) {
+	if m.id == m.impostor {
+		return "a guess", nil
+	}
+	return " with key", nil
+}
+
 func (m machine) Clean(context.Context) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -213,5 +222,13 @@ func TestWaitsWhileTheUpdateRuns(t *testing.T) {
 		if err := u.awaitServices(t.Context(), map[api.ServiceID]bool{"door": true}, 3); !strings.HasSuffix(fmt.Sprint(err), want) || looks.Load() != 4 {
 			t.Errorf("%s: %v after %d looks", last, err, looks.Load())
 		}
+	}
+}
+
+func TestMachineThatClaimsToBeAManagerGetsNoUnlockKey(t *testing.T) {
+	s := newSite(t)
+	s.impostor = "b"
+	if err := s.upgrade(t, newVersion, "b", "c"); !strings.Contains(err, "cannot show that it is the manager b") || len(s.log) > 0 {
+		t.Errorf("the error is %s, and the actions are %q", err, s.log)
 	}
 }
