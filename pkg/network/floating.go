@@ -10,9 +10,6 @@ import (
 // FloatingKind is the name of the records of floating addresses. The ID of such a record is the address.
 const FloatingKind = "address"
 
-// FloatingRecords has the floating addresses.
-var FloatingRecords = api.RecordKind[api.FloatingAddress]{Name: FloatingKind, Shared: true}
-
 // MayHold reports whether a node's labels let it hold an address with these labels. An address without any is for the
 // entrances.
 func MayHold(view *api.Snapshot, n *api.Node, labels map[string]string) bool {

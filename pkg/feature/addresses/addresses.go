@@ -22,7 +22,7 @@ import (
 )
 
 // records has the floating addresses, with the address as the ID.
-var records = network.FloatingRecords
+var records = api.RecordKind[api.FloatingAddress]{Name: network.FloatingKind, Shared: true}
 
 // New returns the feature of the node that has this keeper.
 func New(k *Keeper) feature.Feature {

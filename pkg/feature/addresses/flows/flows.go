@@ -18,6 +18,9 @@ import (
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
+// addresses reads the records of package addresses.
+var addresses = api.RecordKind[api.FloatingAddress]{Name: network.FloatingKind, Shared: true}
+
 // Dataplane is the node's load balancer.
 type Dataplane interface {
 	FollowHolder(addr, holder netip.Addr) ([]api.OpenFlow, error)
@@ -54,7 +57,7 @@ func (k *Keeper) FollowHolder(ctx context.Context, req *api.FollowHolderRequest)
 	if view.Nodes[caller] == nil || !view.Nodes[caller].Addr.Is4() {
 		return nil, api.Errorf(api.CodeDenied, "the caller is not a known node of this cluster")
 	}
-	floating, err := network.FloatingRecords.Get(view, req.Addr.String())
+	floating, err := addresses.Get(view, req.Addr.String())
 	if err != nil {
 		return nil, err
 	}
