@@ -38,7 +38,7 @@ func gather(ctx context.Context, m *feature.Manager, snap *api.Snapshot) (all ca
 	if snap.HasNetRules() {
 		for _, a := range feature.AskNodes(ctx, m, callLedger, find.ReadyNodes(snap, find.AnyNode), &api.Empty{}, feature.CheckTimeout).Nodes {
 			if a.Answer != nil {
-				calls = append(calls, a.Answer.Calls...)
+				calls = append(calls, credibleCalls(snap, snap.Nodes[a.Node], a.Answer.Calls)...)
 			} else {
 				warnings = append(warnings, "node "+a.Hostname+" "+a.Error+": its latest calls are missing")
 			}
@@ -58,6 +58,27 @@ func gather(ctx context.Context, m *feature.Manager, snap *api.Snapshot) (all ca
 		}
 	}
 	return all, warnings, nil
+}
+
+// maxHost is the length of the longest DNS name.
+const maxHost = 253
+
+// credibleCalls leaves out the allowed calls that a node cannot have seen, because the calling service neither runs there
+// nor may. Users make their rules from the allowed calls. It also leaves out those with texts that no real call has.
+func credibleCalls(snap *api.Snapshot, n *api.Node, reported []api.NetCall) []api.NetCall {
+	mayCall := map[string]bool{"": true} // clients outside the cluster
+	for _, svc := range snap.Services {
+		mayCall[svc.Spec.Name] = find.Suits(&svc.Spec.Placement, n)
+	}
+	for _, t := range snap.Tasks {
+		if t.NodeID == n.ID {
+			mayCall[t.ServiceName] = true
+		}
+	}
+	return slices.DeleteFunc(reported, func(c api.NetCall) bool {
+		isTooLong := max(len(c.To.Host), len(c.To.Ports.Protocol), len(c.Client.Zone()), len(c.Refused)) > maxHost
+		return isTooLong || (c.Refused == "" && !mayCall[c.From])
+	})
 }
 
 func (s server) calls(ctx context.Context, req *api.StackRequest) (*api.NetCalls, error) {
