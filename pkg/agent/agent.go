@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,6 +20,7 @@ type Agent struct {
 	view       cell[*api.Snapshot]      // the cluster's state; nil until a manager sent it
 	newest     cell[api.Version]        // the leader's state at the last report; zero before the first
 	links      cell[map[api.TaskID]int] // index of the host's end of each task's interface
+	local      cell[[]netip.Prefix]     // see SetLocal
 	applied    cell[applied]            // what the kernel has
 	shown      cell[shown]              // the same, for the Follower
 	settled    cell[api.Version]        // what the kernel and the Follower have

@@ -36,6 +36,7 @@ func (a *Agent) syncNetwork(ctx context.Context) {
 		gossip := a.Gossip.Changed()
 		view, viewChanged := a.view.Get()
 		links, linksChanged := a.links.Get()
+		_, localChanged := a.local.Get()
 		machines, machinesChanged := a.silentMachines.Get()
 		if view != nil && view.Cluster != nil {
 			suspects := a.Gossip.Suspects()
@@ -63,6 +64,7 @@ func (a *Agent) syncNetwork(ctx context.Context) {
 		case <-nextSilent:
 		case <-viewChanged:
 		case <-linksChanged:
+		case <-localChanged:
 		case <-machinesChanged:
 		case <-again.C:
 			a.reserved, a.isApplied = nil, false
@@ -70,9 +72,19 @@ func (a *Agent) syncNetwork(ctx context.Context) {
 	}
 }
 
+// SetLocal tells the agent which addresses the machine has, sorted. The first call must come before Run. Otherwise the first
+// plan may lack the ports on these addresses.
+func (a *Agent) SetLocal(ranges []netip.Prefix) {
+	if known, _ := a.local.Get(); !slices.Equal(known, ranges) {
+		a.local.Set(ranges)
+		a.Changed()
+	}
+}
+
 // updateNetwork applies the network, unless nothing has changed that concerns this node.
 func (a *Agent) updateNetwork(ctx context.Context, now shown, links map[api.TaskID]int) error {
-	planned, changed := a.planner.Plan(network.Input{View: now.view, Node: a.Node, Suspects: now.suspects, Links: links})
+	local, _ := a.local.Get()
+	planned, changed := a.planner.Plan(network.Input{View: now.view, Node: a.Node, Suspects: now.suspects, Links: links, Local: local})
 	if a.isApplied && !changed {
 		return nil
 	}

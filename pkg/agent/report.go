@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/network"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/wait"
 )
@@ -222,6 +223,8 @@ func (a *Agent) watchInfo(ctx context.Context) {
 	for ctx.Err() == nil {
 		info := a.Info(ctx)
 		info.EngineSilent, info.NetworkError = a.silent.Load(), a.networkHealth.cause()
+		local, _ := a.local.Get()
+		info.Addrs = network.ReportedAddrs(a.View(), local)
 		if ctx.Err() == nil && (!reflect.DeepEqual(info, last) || a.stateDiffers(info)) {
 			last = info
 			a.reports.describe(info)

@@ -2,6 +2,7 @@ package api
 
 import (
 	"encoding/json"
+	"net/netip"
 	"unicode/utf8"
 )
 
@@ -151,6 +152,7 @@ func (i NodeInfo) Bounded() NodeInfo {
 	i.CPUs = min(max(i.CPUs, 0), maxCPUs)
 	i.MemoryBytes = min(max(i.MemoryBytes, 0), maxMemory)
 	i.PublicRanges = i.PublicRanges[:min(len(i.PublicRanges), maxFacts)]
+	i.Addrs = boundedAddrs(i.Addrs)
 	i.MoreVolumes = i.MoreVolumes || len(i.Volumes) > maxVolumes || len(i.SharedVolumes) > maxVolumes
 	i.VolumeDrivers, i.LogDrivers, i.Volumes = boundedList(i.VolumeDrivers, maxFacts), boundedList(i.LogDrivers, maxFacts), boundedList(i.Volumes, maxVolumes)
 	i.SharedVolumes, i.SharedDrivers = boundedList(i.SharedVolumes, maxVolumes), boundedList(i.SharedDrivers, maxFacts)
@@ -173,6 +175,14 @@ func (i NodeInfo) Bounded() NodeInfo {
 		i.EngineLabels[k] = cut(label, maxFact)
 	}
 	return i
+}
+
+// boundedAddrs keeps the first addresses, and removes their zones, which may be any text.
+func boundedAddrs(addrs []netip.Addr) (kept []netip.Addr) {
+	for _, addr := range addrs[:min(len(addrs), maxFacts)] {
+		kept = append(kept, addr.WithZone(""))
+	}
+	return kept
 }
 
 // boundedList keeps the first entries, and omits long ones: a cut name could be another's.

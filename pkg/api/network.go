@@ -70,3 +70,13 @@ type Port struct {
 	// Limit is for each client's new connections to this port, in place of ServiceSpec.Connections.
 	Limit Rate `json:"limit,omitzero"`
 }
+
+// OnlyAt returns HostIP as packets have it: without a zone, and not mapped to IPv6. It returns the zero address for a port on
+// all addresses. Checks and the network plan must both use it, because HostIP has several spellings for one address.
+func (p Port) OnlyAt() netip.Addr {
+	addr := p.HostIP.Unmap().WithZone("")
+	if addr.IsUnspecified() {
+		return netip.Addr{}
+	}
+	return addr
+}

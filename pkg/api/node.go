@@ -126,6 +126,9 @@ type NodeInfo struct {
 	// PublicRanges has the public IPv4 addresses and IPv6 subnets of the machine's interfaces, sorted. They do not count
 	// as the internet in a Reach.
 	PublicRanges []netip.Prefix `json:"publicRanges,omitempty"`
+	// Addrs has the addresses of the machine's interfaces that a Port.HostIP may name. Loopback, link-local and floating
+	// addresses are left out. Nil: not reported.
+	Addrs []netip.Addr `json:"addrs,omitempty"`
 
 	// The engine's configuration. Nil drivers: not reported.
 	EngineLabels  map[string]string `json:"engineLabels,omitempty"`

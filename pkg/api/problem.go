@@ -70,4 +70,6 @@ const (
 	ProblemRebootUnfinished ProblemCode = "reboot-unfinished"
 
 	ProblemNetworkFailed ProblemCode = "network-failed"
+
+	ProblemHostIPAbsent ProblemCode = "host-ip-absent"
 )

@@ -146,7 +146,7 @@ var serviceRules = []rule{
 	{"services.*.pids_limit", honoured, ""},
 	{"services.*.platform", differs, "tasks run on nodes of this platform; a variant such as v8 is ignored"},
 	{"services.*.ports.[].app_protocol", warned, "orch forwards packets without parsing protocols"},
-	{"services.*.ports.[].host_ip", differs, "the port answers only at this address, unlike in Docker Swarm; 127.0.0.1 means localhost on every node"},
+	{"services.*.ports.[].host_ip", differs, "the port answers only at this address, unlike in Docker Swarm, and only while a node has the address; 127.0.0.1 means localhost on every node"},
 	{"services.*.ports.[].mode", differs, "an automatically chosen host port is the same on all nodes; tasks of the service on one node share it"},
 	{"services.*.ports.[].name", warned, "the name of a port is not used"},
 	{"services.*.ports.[].protocol", honoured, ""},

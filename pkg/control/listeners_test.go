@@ -25,7 +25,8 @@ func TestPortsOfProcesses(t *testing.T) {
 	second := g.managers[1]
 	second.ports.Store(netip.MustParseAddrPort("[::]:22"), true)
 	second.ports.Store(netip.MustParseAddrPort("192.0.2.7:5432"), true)
-	for _, p := range []api.Port{{Published: 22}, {Published: 5432}, {Published: 22, HostIP: netip.MustParseAddr("192.0.2.1")}} {
+	for _, p := range []api.Port{{Published: 22}, {Published: 5432}, {Published: 22, HostIP: netip.MustParseAddr("192.0.2.1")},
+		{Published: 5432, HostIP: netip.MustParseAddr("::ffff:192.0.2.7")}, {Published: 5432, HostIP: netip.MustParseAddr("::ffff:0.0.0.0")}} {
 		if err := deploy(p); api.CodeOf(err) != api.CodeConflict || !strings.Contains(err.Error(), "is taken on m1: a process there listens on it") {
 			t.Errorf("%+v: %v", p, err)
 		}

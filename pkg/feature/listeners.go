@@ -53,8 +53,8 @@ func isNew(snap *api.Snapshot, service string, p api.Port) bool {
 // publish there. A node that does not answer counts as free.
 func listeningOn(answers *api.Answers[api.Listeners], snap *api.Snapshot, spec *api.ServiceSpec, p api.Port) (names []string) {
 	same := func(l netip.AddrPort) bool {
-		all := l.Addr().IsUnspecified() || !p.HostIP.IsValid() || p.HostIP.IsUnspecified()
-		return l.Port() == p.Published && (all || l.Addr() == p.HostIP)
+		all := l.Addr().IsUnspecified() || !p.OnlyAt().IsValid()
+		return l.Port() == p.Published && (all || l.Addr() == p.OnlyAt())
 	}
 	for _, a := range answers.Nodes {
 		published := !p.Host || find.Suits(&spec.Placement, snap.Nodes[a.Node])

@@ -73,7 +73,7 @@ func neighbour(snap *api.Snapshot, service *api.Service, port api.Port) (*api.No
 		return nil, ""
 	}
 	same := func(p api.Port) bool {
-		return p.Published == port.Published && p.Protocol == port.Protocol && overlap(hostOf(p), hostOf(port))
+		return p.Published == port.Published && p.Protocol == port.Protocol && overlap(p.OnlyAt(), port.OnlyAt())
 	}
 	has, stays := map[api.NodeID]string{}, map[api.NodeID]bool{}
 	for _, t := range snap.Tasks {
@@ -214,7 +214,7 @@ func (c claims) add(port api.Port, s *api.Service, i int) {
 		return
 	}
 	key := portKey{port.Published, port.Protocol}
-	c[key] = append(c[key], claim{hostOf(port), port.Host && s.Spec.Ports[i].Published != 0, s.Spec.Name})
+	c[key] = append(c[key], claim{port.OnlyAt(), port.Host && s.Spec.Ports[i].Published != 0, s.Spec.Name})
 }
 
 // owner returns the owner of a port that a service wants to publish; false if the port is
@@ -224,7 +224,7 @@ func (c claims) owner(port api.Port, service string) (string, bool) {
 		if port.Host && other.alone && other.owner != service {
 			continue
 		}
-		if overlap(hostOf(port), other.host) {
+		if overlap(port.OnlyAt(), other.host) {
 			return other.owner, true
 		}
 	}
@@ -253,16 +253,8 @@ func (c claims) allocate(port *api.Port) bool {
 	return false
 }
 
-// hostOf is the only address that the port is published on; unset: all addresses.
-func hostOf(port api.Port) netip.Addr {
-	if port.HostIP.IsUnspecified() {
-		return netip.Addr{}
-	}
-	return port.HostIP
-}
-
 func show(port api.Port) string {
-	if host := hostOf(port); host.IsValid() {
+	if host := port.OnlyAt(); host.IsValid() {
 		return fmt.Sprintf("%s/%s", netip.AddrPortFrom(host, port.Published), port.Protocol)
 	}
 	return fmt.Sprintf("%d/%s", port.Published, port.Protocol)

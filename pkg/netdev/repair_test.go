@@ -121,7 +121,7 @@ func TestLinkLocalAddressIsNoChange(t *testing.T) {
 		socket, err := nl.Subscribe(unix.NETLINK_ROUTE, unix.RTNLGRP_IPV6_IFADDR)
 		if err == nil {
 			t.Cleanup(socket.Close)
-			go notify(socket, changed)
+			go notify(socket, changed, relevant)
 		}
 		return err
 	})

@@ -35,7 +35,7 @@ func Watch(ctx context.Context, look func() error) error {
 			return fmt.Errorf("subscribe to changes of the network: %w", err)
 		}
 		defer socket.Close()
-		go notify(socket, changed)
+		go notify(socket, changed, relevant)
 	}
 	for {
 		if err := look(); err != nil {
@@ -55,7 +55,7 @@ func Watch(ctx context.Context, look func() error) error {
 
 // notify sends to changed after each relevant message, until the socket is closed. ENOBUFS means
 // that messages were lost, which counts as a change.
-func notify(socket *nl.NetlinkSocket, changed chan<- struct{}) {
+func notify(socket *nl.NetlinkSocket, changed chan<- struct{}, relevant func(syscall.NetlinkMessage) bool) {
 	for {
 		messages, _, err := socket.Receive()
 		if err != nil && !errors.Is(err, unix.ENOBUFS) {

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"net/netip"
 	"reflect"
+	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
 )
@@ -14,7 +15,7 @@ type step struct{ was, is *api.Task }
 // remoteSteps returns the changes of other nodes' tasks that the planners can notice. It returns false if the inputs may
 // differ in anything else. It takes time only for the objects that differ.
 func remoteSteps(old, in Input) (steps []step, only bool) {
-	if old.View == nil || old.Node != in.Node || !maps.Equal(old.Suspects, in.Suspects) || !maps.Equal(old.Links, in.Links) {
+	if old.View == nil || !sameButView(old, in) {
 		return nil, false
 	}
 	refs, known := in.View.Since(old.View)
@@ -42,6 +43,11 @@ func remoteSteps(old, in Input) (steps []step, only bool) {
 		}
 	}
 	return steps, known
+}
+
+func sameButView(old, in Input) bool {
+	sameMachine := old.Node == in.Node && maps.Equal(old.Links, in.Links) && slices.Equal(old.Local, in.Local)
+	return sameMachine && maps.Equal(old.Suspects, in.Suspects)
 }
 
 func isOnNode(t *api.Task, node api.NodeID) bool { return t != nil && t.NodeID == node }

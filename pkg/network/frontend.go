@@ -10,8 +10,10 @@ import (
 
 // frontends returns the virtual IPs and published ports of all services. A frontend without
 // backends refuses its clients, unless they wait. Host ports exist only on nodes with a backend or a successor.
-func frontends(view *api.Snapshot, node api.NodeID, suspects map[api.NodeID]bool, networks numbers) []api.Frontend {
-	from := ingress{view, node, suspects, hasFloating(view)}
+// A port on an address that no machine has gets no frontend.
+func frontends(view *api.Snapshot, in Input, networks numbers) []api.Frontend {
+	node := in.Node
+	from := ingress{view, node, in.Suspects, hasFloating(view)}
 	live, gaps := liveTasks(view), inGaps(view)
 	var out, early []api.Frontend
 	for _, svc := range api.Sorted(view.Services) {
@@ -27,6 +29,9 @@ func frontends(view *api.Snapshot, node api.NodeID, suspects map[api.NodeID]bool
 			})
 		}
 		for _, p := range svc.Ports {
+			if !hasAddress(view, in.Local, p) {
+				continue
+			}
 			tasks := filter(live[svc.ID], func(t *api.Task) bool {
 				return serves(t) && svc.Target(t, p) != 0 && (!p.Host || t.NodeID == node)
 			})
@@ -160,12 +165,7 @@ func Suspected(tasks []*api.Task, node api.NodeID, suspects map[api.NodeID]bool)
 }
 
 // hostOf is the address that a port is published on; unspecified: all addresses.
-func hostOf(p api.Port) netip.Addr {
-	if !p.HostIP.IsValid() || p.HostIP.IsUnspecified() {
-		return netip.IPv4Unspecified()
-	}
-	return p.HostIP
-}
+func hostOf(p api.Port) netip.Addr { return cmp.Or(p.OnlyAt(), netip.IPv4Unspecified()) }
 
 // numbers are the numbers of networks.
 type numbers struct {

@@ -16,7 +16,7 @@ import (
 // does not suspect itself. The absent tasks of a node that is down are treated alike, until the node
 // counts as dead.
 func Plan(view *api.Snapshot, node api.NodeID, suspects map[api.NodeID]bool, links map[api.TaskID]int) api.NetworkPlan {
-	return wholePlan(Input{view, node, suspects, links}, new(ListReader))
+	return wholePlan(Input{View: view, Node: node, Suspects: suspects, Links: links}, new(ListReader))
 }
 
 // wholePlan is Plan with a reader that may know the lists already.
@@ -49,7 +49,7 @@ func wholePlan(in Input, lists *ListReader) api.NetworkPlan {
 		}
 		plan.Endpoints = append(plan.Endpoints, e)
 	}
-	plan.Frontends = frontends(view, node, in.Suspects, names)
+	plan.Frontends = frontends(view, in, names)
 	plan.Rules = rules(view, node, in.Links)
 	plan.Rules.Lists = usedLists(&plan, view, lists)
 	return plan

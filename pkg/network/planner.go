@@ -14,6 +14,8 @@ type Input struct {
 	Node     api.NodeID
 	Suspects map[api.NodeID]bool
 	Links    map[api.TaskID]int
+	// Local has the addresses that the node's kernel has now. They count before the node's report has reached the View.
+	Local []netip.Prefix
 }
 
 // Result has what Plan and Names return. Results share memory, so the caller must not change their lists and maps.
@@ -128,7 +130,7 @@ func (p *Planner) amendedEndpoints(view *api.Snapshot, steps []step) (list []api
 // amendFrontends replaces the frontends of the part's services. Remote tasks add and remove none.
 func (p *Planner) amendFrontends(part *api.Snapshot, in Input) {
 	list := slices.Clone(p.result.Plan.Frontends)
-	for _, f := range frontends(part, in.Node, in.Suspects, p.networks) {
+	for _, f := range frontends(part, in, p.networks) {
 		if at, found := slices.BinarySearchFunc(list, f, compareFrontends); found && list[at].Service == f.Service {
 			list[at] = f
 		}

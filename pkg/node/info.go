@@ -58,6 +58,16 @@ func (m *member) info(ctx context.Context) api.NodeInfo {
 	return info
 }
 
+// readLocalAddrs tells the agent the machine's addresses.
+func (m *member) readLocalAddrs() {
+	ranges, err := netdev.LocalRanges()
+	if err != nil {
+		m.log.Error("cannot read this node's addresses: ports with a host_ip may not answer", "err", err)
+		return
+	}
+	m.agent.SetLocal(ranges)
+}
+
 // describe returns this node as an object of the cluster's state.
 func (b *base) describe(id *identity.Identity, info api.NodeInfo) *api.Node {
 	return &api.Node{

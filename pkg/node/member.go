@@ -27,6 +27,7 @@ import (
 	"github.com/orch-dev/orch/pkg/feature/volumes"
 	"github.com/orch-dev/orch/pkg/fence"
 	"github.com/orch-dev/orch/pkg/membership"
+	"github.com/orch-dev/orch/pkg/netdev"
 	"github.com/orch-dev/orch/pkg/node/expiry"
 	"github.com/orch-dev/orch/pkg/node/identity"
 	"github.com/orch-dev/orch/pkg/reboot"
@@ -241,6 +242,8 @@ func (m *member) openAgent() error {
 	m.network.calls = &netrules.Ledger{Take: m.network.TakeCalls, View: m.agent.View, Now: time.Now, Log: m.log}
 	m.run("sweep", m.sweep)
 	m.run("network", m.network.keep)
+	m.readLocalAddrs()
+	m.run("local addresses", func(ctx context.Context) error { return netdev.WatchLocal(ctx, m.readLocalAddrs) })
 	m.run("flows", func(ctx context.Context) error { return m.network.Run(ctx, m.log.With("part", "flows")) })
 	m.run("abandoned connections", m.resetAbandoned)
 	m.run("gossip", func(ctx context.Context) error { return m.gossip.members.Run(ctx, m.gossipPeers) })

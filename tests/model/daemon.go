@@ -96,6 +96,7 @@ func (d *daemon) openMember() {
 		MayBeShared: func(context.Context, string) bool { return false },
 		Search:      func() []string { return nil }, Info: d.info, Now: d.clock.Now, Log: d.log,
 	})
+	d.agent.SetLocal([]netip.Prefix{netip.PrefixFrom(d.addr, d.addr.BitLen())})
 	d.addresses, d.keeper = d.newAddressKeeper(), d.newMirrorKeeper()
 	d.shutdown = d.newShutdown()
 	d.features = d.listFeatures()

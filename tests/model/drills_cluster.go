@@ -1,6 +1,7 @@
 package model
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"time"
@@ -116,6 +117,13 @@ var clusterDrills = []drill{
 		d.must("address add %v", ownAddress)
 		d.laptop.claims = ownAddress
 		d.follow("give that machine another address", func(overview.Problem) { d.laptop.claims = d.laptop.addr })
+	}},
+	{code: api.ProblemHostIPAbsent, name: "correct the address", run: func(d drilling) {
+		const file = `services: {web: {image: "app:1", ports: ["%v:8080:80"]}}`
+		deploy := d.deployText(fmt.Sprintf(file, ownAddress))
+		d.mustSucceed(deploy)
+		d.warning(deploy, "no node has the address")
+		d.follow("correct host_ip", func(overview.Problem) { d.mustSucceed(d.deployText(fmt.Sprintf(file, d.node(2).addr))) })
 	}},
 	{code: api.ProblemNoEntrance, name: "make an entrance", run: func(d drilling) {
 		d.mustSucceed(d.deployText("services:\n" + hookService))

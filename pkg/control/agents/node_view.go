@@ -63,7 +63,7 @@ func NodeView(n *api.Node) *api.Node {
 		Labels: n.Labels, Addr: n.Addr, APIPort: n.APIPort, GossipPort: n.GossipPort, Rebalance: n.Rebalance, Key: n.Key,
 		Info: api.NodeInfo{
 			OS: n.Info.OS, Arch: n.Info.Arch, Encryption: n.Info.Encryption, MetricsAddr: n.Info.MetricsAddr, Features: n.Info.Features,
-			PublicRanges: n.Info.PublicRanges,
+			PublicRanges: n.Info.PublicRanges, Addrs: n.Info.Addrs,
 		},
 	}
 }

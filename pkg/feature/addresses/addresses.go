@@ -12,6 +12,7 @@ package addresses
 import (
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
@@ -27,9 +28,14 @@ var records = api.RecordKind[api.FloatingAddress]{Name: network.FloatingKind, Sh
 // New returns the feature of the node that has this keeper.
 func New(k *Keeper) feature.Feature {
 	return feature.Feature{
-		Name:      "floating addresses",
-		Check:     warnStranded,
-		Problems:  k.problems,
+		Name: "floating addresses",
+		Check: func(p *change.Plan) error {
+			warnAbsent(p)
+			return warnStranded(p)
+		},
+		Problems: func(snap *api.Snapshot, now time.Time) []api.Problem {
+			return append(k.problems(snap, now), absentProblems(snap)...)
+		},
 		RunLeader: k.watchConflicts,
 		RunNode:   k.run,
 		ServeNode: func(mux *rpc.Mux) {

@@ -21,7 +21,7 @@ func hostPorts(view *api.Snapshot, addr netip.Addr, self api.NodeID) (answered m
 	answered, coming = make(map[api.NodeID]portSet), make(portSet)
 	for _, t := range view.Tasks {
 		for _, p := range cmp.Or(view.Services[t.ServiceID], &api.Service{}).Ports {
-			if !p.Host || p.HostIP.IsValid() && !p.HostIP.IsUnspecified() && p.HostIP != addr {
+			if !p.Host || (p.OnlyAt().IsValid() && p.OnlyAt() != addr) {
 				continue
 			}
 			port, runs := fmt.Sprintf("%d/%s", p.Published, p.Protocol), !t.Status.State.Terminal()
