@@ -61,6 +61,7 @@ var dutiful = map[string]struct {
 	"run":                       {waits, "web true"},
 	"job run":                   {waits, "report"},
 	"job stop":                  {waits, "report"},
+	"http renew":                {waits | asks, "example.com"},
 	"http retry":                {waits, "example.com"},
 	"address add":               {waits, "192.0.2.10"},
 	"address move":              {waits, "192.0.2.10 --node n1"},
@@ -215,6 +216,7 @@ func (f *fakeCluster) reset() {
 	} {
 		f.answers.Store(path, answer)
 	}
+	f.answers.Store(api.CallReplaceCertificates.Path, api.ReplacedCertificates{Hosts: []string{"example.com"}})
 }
 
 // setNode describes the only node. The packages have version 0.4.
@@ -357,7 +359,7 @@ func TestEveryWaitTimesOut(t *testing.T) {
 		for _, path := range []string{
 			api.CallWatchStack.Path, api.CallTasks.Path, api.CallClusterSettings.Path, api.CallAuthority.Path, api.CallLeave.Path, api.CallBackUpVolume.Path,
 			api.CallVerifyBackup.Path, api.CallAddAddress.Path, api.CallMoveAddress.Path, api.CallRetryCertificate.Path, api.CallAttach.Path,
-			api.CallUnmirror.Path,
+			api.CallUnmirror.Path, api.CallCertificateReplacement.Path,
 		} {
 			f.answers.Store(path, never{})
 		}

@@ -1,6 +1,7 @@
 package acme
 
 import (
+	"bytes"
 	"context"
 	"crypto"
 	"crypto/ecdsa"
@@ -68,8 +69,9 @@ func (m *Manager) login(ctx context.Context) (*acme.Client, acme.Account, error)
 	if err != nil {
 		return nil, acme.Account{}, fmt.Errorf("register at the CA: %w", err)
 	}
-	next := api.ACMEAccount{Key: stored.Key, Directory: directory, URL: account.Location, Email: settings.Email}
-	return s.client, account, m.storeAccount(ctx, &next)
+	m.Log.Info("the CA knows the cluster's account", "account", account.Location)
+	err = m.changeAccount(ctx, stored.Key, func(a *api.ACMEAccount) { certs.Registered(a, &settings, account.Location, m.Now()) })
+	return s.client, account, err
 }
 
 // bind adds the external account, if there is one, to an account that is about to be registered.
@@ -84,53 +86,85 @@ func (m *Manager) bind(ctx context.Context, client *acme.Client, account *acme.A
 	return account.SetExternalAccountBinding(ctx, client, acme.EAB{KeyID: external.KeyID, MACKey: key})
 }
 
-// accountKey returns the stored account. It creates one with a new key if there is none, and corrects the
-// thumbprint in the settings.
-func (m *Manager) accountKey(ctx context.Context) (*api.ACMEAccount, error) {
-	m.session.keyMu.Lock() // one key, though several names may need it
-	defer m.session.keyMu.Unlock()
+// keepAccount replaces the account as soon as that is due, so that the front doors stop confirming its tokens. It
+// creates no first account: a cluster may never need one.
+func (m *Manager) keepAccount(ctx context.Context) {
 	snap := m.State.Snapshot()
-	stored := certs.Account(snap)
-	if stored == nil {
-		private, err := m.newKey()
-		if err != nil {
-			return nil, err
-		}
-		stored = &api.ACMEAccount{Key: private}
+	account := certs.Account(snap)
+	if account == nil || (account.Of != "" && !certs.MustReplace(snap, account)) {
+		return
 	}
-	key, err := readKey(stored.Key)
-	if err != nil {
-		return nil, err
+	if _, err := m.accountKey(ctx); err != nil && ctx.Err() == nil {
+		m.Log.Warn("cannot replace the key of the account at the CA", "err", err)
 	}
-	account := acme.Account{PrivateKey: key}
-	thumbprint, err := account.Thumbprint()
-	if err != nil || certs.Settings(snap).Thumbprint == thumbprint && certs.Account(snap) != nil {
-		return stored, err
-	}
-	_, err = m.State.CommitPlan(ctx, func(snap *api.Snapshot) ([]api.Change, error) {
-		cluster, settings := *snap.Cluster, certs.Settings(snap)
-		settings.Thumbprint = thumbprint
-		cluster.HTTP = &settings
-		return []api.Change{{Cluster: &cluster}, certs.Store(snap, api.ClassDoorKey, api.DoorKeyAccount, stored, m.Now())}, nil
-	})
-	return stored, err
 }
 
-func (m *Manager) storeAccount(ctx context.Context, account *api.ACMEAccount) error {
+// accountKey returns the account that orders may use. It first stores a new key if there is none, or if the stored
+// one must be replaced. The same commit gives the key's thumbprint to the front doors.
+func (m *Manager) accountKey(ctx context.Context) (account *api.ACMEAccount, err error) {
+	m.session.keyMu.Lock() // one key, though several names may need it
+	defer m.session.keyMu.Unlock()
+	account, changes, err := m.planAccount(m.State.Snapshot())
+	if err != nil || len(changes) == 0 {
+		return account, err
+	}
+	_, err = m.State.CommitPlan(ctx, func(snap *api.Snapshot) (changes []api.Change, err error) {
+		account, changes, err = m.planAccount(snap)
+		return changes, err
+	})
+	return account, err
+}
+
+// planAccount returns the account that orders may use, and the changes that must be committed first.
+func (m *Manager) planAccount(snap *api.Snapshot) (account *api.ACMEAccount, changes []api.Change, err error) {
+	account, now := certs.Account(snap), m.Now()
+	switch {
+	case account == nil || certs.MustReplace(snap, account):
+		key, err := m.newKey()
+		if err != nil {
+			return nil, nil, err
+		}
+		account = certs.NewAccount(snap, key, now)
+		changes = append(certs.WithoutOrders(snap, now), certs.WriteAccount(snap, account, now))
+	case account.Of == "":
+		certs.Adopt(snap, account)
+		changes = append(changes, certs.WriteAccount(snap, account, now))
+	}
+	key, err := readKey(account.Key)
+	if err != nil {
+		return nil, nil, err
+	}
+	thumbprint, err := (&acme.Account{PrivateKey: key}).Thumbprint()
+	if err != nil {
+		return nil, nil, err
+	}
+	if cluster, settings := *snap.Cluster, certs.Settings(snap); settings.Thumbprint != thumbprint {
+		settings.Thumbprint = thumbprint
+		cluster.HTTP = &settings
+		changes = append(changes, api.Change{Cluster: &cluster})
+	}
+	return account, changes, nil
+}
+
+// errSuperseded ends work for an account or an order that has been replaced meanwhile.
+var errSuperseded = errors.New("the account or the order has been replaced")
+
+// changeAccount changes the stored account, if it still has this key.
+func (m *Manager) changeAccount(ctx context.Context, key []byte, change func(*api.ACMEAccount)) error {
 	_, err := m.State.CommitPlan(ctx, func(snap *api.Snapshot) ([]api.Change, error) {
-		return []api.Change{certs.Store(snap, api.ClassDoorKey, api.DoorKeyAccount, account, m.Now())}, nil
+		account := certs.Account(snap)
+		if account == nil || !bytes.Equal(account.Key, key) {
+			return nil, errSuperseded
+		}
+		change(account)
+		return []api.Change{certs.WriteAccount(snap, account, m.Now())}, nil
 	})
 	return err
 }
 
 // forgetAccount makes the next attempt register again: the authority does not know the account any more.
-func (m *Manager) forgetAccount(ctx context.Context) {
-	account := certs.Account(m.State.Snapshot())
-	if account == nil {
-		return
-	}
-	account.URL = ""
-	if err := m.storeAccount(ctx, account); err != nil {
+func (m *Manager) forgetAccount(ctx context.Context, key []byte) {
+	if err := m.changeAccount(ctx, key, func(a *api.ACMEAccount) { a.URL = "" }); err != nil {
 		m.Log.Debug("cannot forget the account at the CA", "err", err)
 	}
 }

@@ -5,6 +5,8 @@
 //	acme.go       the loop
 //	order.go      an order, step by step
 //	account.go    the account at the authority
+//	former.go     ends the replacement of an account, and deactivates the former one
+//	revoke.go     revokes compromised certificates once they no longer serve
 //	check.go      whether a name points here, before the authority is asked
 //	dns.go        validation by records in the name's zone
 //	zone.go       asks the zone's own name servers
@@ -50,6 +52,7 @@ type Manager struct {
 	lookup   func(ctx context.Context, host string) ([]netip.Addr, error)
 	servers  func(ctx context.Context, zone string) ([]string, error) // addresses of a zone's name servers
 	httpPort string                                                   // where front doors answer the authority
+	tlsPort  string                                                   // where front doors serve their certificates
 	asking   time.Duration                                            // interval of followRenewals
 
 	planner certs.Planner
@@ -65,7 +68,7 @@ type Manager struct {
 // New returns a manager of certificates.
 func New(config Config) *Manager {
 	return &Manager{
-		Config: config, httpPort: "80", asking: askInterval,
+		Config: config, httpPort: "80", tlsPort: "443", asking: askInterval,
 		servers: func(ctx context.Context, zone string) ([]string, error) {
 			return nameServers(ctx, resolver(config.ResolvConf), zone)
 		},
@@ -94,13 +97,24 @@ func (m *Manager) Run(ctx context.Context) {
 	var jobs sync.WaitGroup
 	defer jobs.Wait()
 	jobs.Go(func() { m.followRenewals(ctx) })
+	jobs.Go(func() { m.follow(ctx, nil, func() time.Duration { return m.settleAccounts(ctx) }) })
+	jobs.Go(func() {
+		var planner certs.Planner
+		m.follow(ctx, nil, func() time.Duration { return m.revokeAll(ctx, &planner) })
+	})
+	m.follow(ctx, m.done, func() time.Duration { return m.step(ctx, &jobs) })
+}
+
+// follow repeats a step until ctx ends: after a change of the state, a value from again, or the time that the step
+// has returned.
+func (m *Manager) follow(ctx context.Context, again <-chan struct{}, step func() time.Duration) {
 	for ctx.Err() == nil {
 		changed := m.State.Changed()
-		wake := m.step(ctx, &jobs)
+		wake := step()
 		select {
 		case <-ctx.Done():
 		case <-changed:
-		case <-m.done:
+		case <-again:
 		case <-time.After(wake):
 		}
 		wait.Sleep(ctx, lookInterval)
@@ -109,10 +123,11 @@ func (m *Manager) Run(ctx context.Context) {
 
 // step does what the plan says. It returns how long to wait if nothing changes.
 func (m *Manager) step(ctx context.Context, jobs *sync.WaitGroup) time.Duration {
-	snap, now := m.State.Snapshot(), m.Now()
-	if snap.Cluster == nil {
+	if m.State.Snapshot().Cluster == nil {
 		return time.Minute
 	}
+	m.keepAccount(ctx)
+	snap, now := m.State.Snapshot(), m.Now()
 	m.mu.Lock()
 	plan := m.planner.Plan(snap, now, m.busy)
 	if now.Before(m.slow) && len(plan.Jobs) > 0 {
@@ -192,10 +207,15 @@ func (m *Manager) issue(ctx context.Context, jobs []certs.Job) error {
 // update changes the stored state of a name's certificate. It tries until that succeeds or ctx ends: an
 // order that is not recorded would be made again.
 func (m *Manager) update(ctx context.Context, host string, change func(*api.CertificateState)) error {
+	return m.updateIn(ctx, host, func(_ *api.Snapshot, s *api.CertificateState) { change(s) })
+}
+
+// updateIn is like update for a change that depends on the rest of the state.
+func (m *Manager) updateIn(ctx context.Context, host string, change func(*api.Snapshot, *api.CertificateState)) error {
 	for {
 		_, err := m.State.CommitPlan(ctx, func(snap *api.Snapshot) ([]api.Change, error) {
 			state := certs.State(snap, host)
-			change(&state)
+			change(snap, &state)
 			return []api.Change{certs.Write(snap, host, state, m.Now())}, nil
 		})
 		if err == nil {

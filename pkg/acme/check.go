@@ -41,11 +41,8 @@ type finding struct {
 // prepare makes sure that the authority's validation by HTTP can succeed. Each failed order counts against
 // the authority's limits.
 func (m *Manager) prepare(ctx context.Context, a *attempt) error {
-	if _, err := m.accountKey(ctx); err != nil { // front doors answer with its thumbprint
-		return err
-	}
 	snap := m.State.Snapshot()
-	m.awaitAck(ctx, snap.Cluster.Meta.Modified) // the authority asks from several places at once
+	m.awaitAck(ctx, snap.Cluster.Meta.Modified) // for the thumbprint: the authority asks from several places at once
 	if a.found = m.check(ctx, snap, a.Host); a.found.problem != "" && certs.MustCheck(&a.State) {
 		return checkError(a.found.problem)
 	}

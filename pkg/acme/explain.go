@@ -38,10 +38,7 @@ const limitedPause = time.Hour
 
 // explain says what a failure means for the next attempt, and for the user.
 func (m *Manager) explain(ctx context.Context, job *attempt, err error) certs.Failure {
-	authority := job.Issuer
-	if u, err := url.Parse(authority); err == nil {
-		authority = u.Host
-	}
+	authority := nameOf(job.Issuer)
 	failure := certs.Failure{Until: job.retryAfter, Elsewhere: job.found.problem != "", Over: errors.As(err, new(overError))}
 	var check checkError
 	problem := problemOf(err)
@@ -52,7 +49,9 @@ func (m *Manager) explain(ctx context.Context, job *attempt, err error) certs.Fa
 		failure.Problem = fmt.Sprintf("no certificate from the CA %s: %v", authority, err)
 	case problem.Type == acme.ProblemTypeAccountDoesNotExist:
 		failure.Problem = fmt.Sprintf("the CA %s no longer knows the cluster's account: orch will register it again", authority)
-		m.forgetAccount(ctx)
+		m.forgetAccount(ctx, job.accountKey)
+	case m.replaceIfLost(ctx, job, problem):
+		failure.Problem = fmt.Sprintf("the CA %s no longer accepts the key of the cluster's account: orch will register a new account", authority)
 	default:
 		failure.Problem = fmt.Sprintf("the CA %s refuses: %s", authority, detailOf(problem))
 		failure.Asked, failure.Over = true, failure.Over || !passes(problem)
@@ -76,6 +75,28 @@ func (m *Manager) explain(ctx context.Context, job *attempt, err error) certs.Fa
 		m.mu.Unlock()
 	}
 	return failure
+}
+
+// nameOf returns the name of an authority in messages.
+func nameOf(directory string) string {
+	if u, err := url.Parse(directory); err == nil {
+		return u.Host
+	}
+	return directory
+}
+
+// reasonOf returns the authority's explanation of an error, or the error's own text.
+func reasonOf(err error) string {
+	if problem := problemOf(err); problem != nil {
+		return detailOf(problem)
+	}
+	return err.Error()
+}
+
+// isProblem reports whether the authority has answered with a type of problem.
+func isProblem(err error, problemType string) bool {
+	problem := problemOf(err)
+	return problem != nil && problem.Type == problemType
 }
 
 // detailOf returns the authority's explanation. Some authorities put it into problems of single names.
@@ -110,10 +131,10 @@ func isRefusal(err error) bool {
 type attemptKey struct{}
 
 // patient is a transport that records Retry-After.
-type patient struct{ http.RoundTripper }
+type patient struct{ *http.Transport }
 
 func (p patient) RoundTrip(req *http.Request) (*http.Response, error) {
-	res, err := p.RoundTripper.RoundTrip(req)
+	res, err := p.Transport.RoundTrip(req)
 	a, _ := req.Context().Value(attemptKey{}).(*attempt)
 	if err != nil || a == nil || res.StatusCode < 400 {
 		return res, err

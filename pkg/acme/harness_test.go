@@ -1,9 +1,13 @@
 package acme
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"fmt"
+	"io"
+	"log"
 	"log/slog"
 	"net"
 	"net/http"
@@ -73,6 +77,11 @@ type world struct {
 	slow    atomic.Bool // the front door lets the authority wait
 	visited atomic.Bool // the authority has called the front door
 
+	tlsPort string // of the front door
+	// stale is the state whose certificates the front door serves; nil: the present one.
+	stale      atomic.Pointer[api.Snapshot]
+	handshakes atomic.Int32
+
 	mu    sync.Mutex
 	ahead time.Duration // of the managers' clock
 }
@@ -95,6 +104,7 @@ func newWorld(t *testing.T) *world {
 	t.Cleanup(door.Close)
 	at := door.Listener.Addr().(*net.TCPAddr)
 	w.port = fmt.Sprint(at.Port)
+	w.serveCertificates()
 	w.Server = pebble.Start(t, at.Port)
 	authority, err := pki.NewAuthority(rand.Reader, "c", time.Now())
 	if err != nil {
@@ -106,10 +116,30 @@ func newWorld(t *testing.T) *world {
 	}
 	w.commit(
 		api.Change{Cluster: &api.Cluster{ID: "c", Authority: stored, HTTP: &api.HTTPSettings{Directory: w.Directory, Roots: w.Roots}}},
-		api.Change{Node: &api.Node{ID: "n1", Addr: loopback}},
-		api.Change{Task: &api.Task{ID: "door", Spec: api.TaskSpec{Door: true}, Endpoint: api.Endpoint{Addr: loopback, State: api.EndpointReady}}},
+		api.Change{Node: &api.Node{ID: "n1", Addr: loopback, State: api.NodeReady}},
+		api.Change{Task: &api.Task{ID: "door", NodeID: "n1", Spec: api.TaskSpec{Door: true}, Endpoint: api.Endpoint{Addr: loopback, State: api.EndpointReady}}},
 	)
 	return w
+}
+
+// serveCertificates runs the front door's port for TLS.
+func (w *world) serveCertificates() {
+	door := httptest.NewUnstartedServer(http.NotFoundHandler())
+	door.Config.ErrorLog = log.New(io.Discard, "", 0)
+	door.TLS = &tls.Config{GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+		defer w.handshakes.Add(1)
+		snap := cmp.Or(w.stale.Load(), w.state.Snapshot())
+		_, zone, _ := strings.Cut(hello.ServerName, ".")
+		bundle := certs.State(snap, hello.ServerName).PEM
+		if bundle == nil {
+			bundle = certs.State(snap, "*."+zone).PEM
+		}
+		pair, err := tls.X509KeyPair(bundle, bundle)
+		return &pair, err
+	}}
+	door.StartTLS()
+	w.Cleanup(door.Close)
+	w.tlsPort = fmt.Sprint(door.Listener.Addr().(*net.TCPAddr).Port)
 }
 
 func (w *world) commit(changes ...api.Change) {
@@ -171,6 +201,7 @@ func (w *world) lead() (stop func()) {
 		Rand: rand.Reader, Now: w.now, Log: slog.New(slog.NewTextHandler(w.Output(), &slog.HandlerOptions{Level: slog.LevelDebug})),
 	})
 	m.httpPort, m.asking = w.port, 100*time.Millisecond
+	m.tlsPort = w.tlsPort
 	m.lookup = func(ctx context.Context, host string) ([]netip.Addr, error) {
 		return resolver.LookupNetIP(ctx, "ip4", host)
 	}

@@ -1,10 +1,12 @@
 package acme
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -22,6 +24,16 @@ type attempt struct {
 	noDNS error   // why HTTP validates a name that a DNS account has
 	// retryAfter is from the authority's last refusal: acmez does not return it.
 	retryAfter time.Time
+	accountKey []byte // of the account with which the attempt began
+}
+
+// superseded reports whether the attempt's account has been replaced, or its order has been ended. Both happen
+// after a break-in, so the attempt's result must not be used.
+func (a *attempt) superseded(snap *api.Snapshot) bool {
+	if a.accountKey != nil && !certs.MayUse(snap, a.accountKey) {
+		return true
+	}
+	return a.State.Order != "" && certs.State(snap, a.Host).Order != a.State.Order
 }
 
 // work does a job and records the result.
@@ -46,11 +58,11 @@ func (m *Manager) work(ctx context.Context, job certs.Job) {
 		return // the next leader continues
 	}
 	if err == nil {
-		m.Log.Info("the front door has a new certificate", "name", job.Host, "until", issued.leaf.NotAfter)
-		_ = m.update(ctx, job.Host, func(s *api.CertificateState) {
-			certs.Issued(s, job.Name, issued.bundle, issued.leaf, issued.renewAt, m.Now())
-		})
+		m.accept(ctx, a, issued)
 		return
+	}
+	if errors.Is(err, errSuperseded) || a.superseded(m.State.Snapshot()) {
+		return // no failure: the next plan begins a new order
 	}
 	failure := m.explain(ctx, a, err)
 	if failure.Asked || failure.Problem != job.State.Problem { // checks repeat each minute
@@ -61,8 +73,31 @@ func (m *Manager) work(ctx context.Context, job certs.Job) {
 	})
 }
 
+// accept stores a new certificate. The certificate of a superseded attempt never serves, and is revoked.
+func (m *Manager) accept(ctx context.Context, a *attempt, issued *issued) {
+	var superseded bool
+	err := m.updateIn(ctx, a.Host, func(snap *api.Snapshot, s *api.CertificateState) {
+		superseded = a.superseded(snap)
+		switch {
+		case bytes.Equal(s.PEM, issued.bundle): // a commit has succeeded although it returned an error
+		case superseded:
+			s.Revocations = append(s.Revocations, api.Revocation{PEM: issued.bundle, Directory: a.Issuer, NotAfter: issued.leaf.NotAfter})
+		default:
+			certs.Issued(s, a.Name, issued.bundle, issued.leaf, issued.renewAt, m.Now())
+		}
+	})
+	if err == nil && !superseded {
+		m.Log.Info("the front door has a new certificate", "name", a.Host, "until", issued.leaf.NotAfter)
+	}
+}
+
 // obtain makes the job's order, or continues it, and returns the certificate.
 func (m *Manager) obtain(ctx context.Context, job *attempt) (*issued, error) {
+	stored, err := m.accountKey(ctx)
+	if err != nil {
+		return nil, err
+	}
+	job.accountKey = stored.Key
 	if job.State.Order == "" && !job.DNS {
 		if err := m.prepare(ctx, job); err != nil {
 			return nil, err
@@ -71,6 +106,9 @@ func (m *Manager) obtain(ctx context.Context, job *attempt) (*issued, error) {
 	client, account, err := m.login(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if job.superseded(m.State.Snapshot()) {
+		return nil, errSuperseded
 	}
 	if client.Directory != job.Issuer {
 		return nil, fmt.Errorf("the CA in the settings has changed to %s", client.Directory)
@@ -121,9 +159,11 @@ func (m *Manager) newOrder(ctx context.Context, client *acme.Client, account acm
 		return order, err
 	}
 	job.State.Order, job.State.OrderKey = order.Location, key
-	return order, m.update(ctx, job.Host, func(s *api.CertificateState) {
-		*s = certs.ForAttempt(*s, job.Issuer, job.State.Credentials)
-		s.Order, s.OrderKey = order.Location, key
+	return order, m.updateIn(ctx, job.Host, func(snap *api.Snapshot, s *api.CertificateState) {
+		if certs.MayUse(snap, job.accountKey) {
+			*s = certs.ForAttempt(*s, job.Issuer, job.State.Credentials)
+			s.Order, s.OrderKey = order.Location, key
+		}
 	})
 }
 
@@ -181,6 +221,9 @@ func offered(authz *acme.Authorization, kind string) (acme.Challenge, error) {
 
 // finish sends the order's certificate request, unless a former leader did, and returns the certificate.
 func (m *Manager) finish(ctx context.Context, client *acme.Client, account acme.Account, job *attempt, order acme.Order) (*issued, error) {
+	if job.superseded(m.State.Snapshot()) {
+		return nil, errSuperseded
+	}
 	key, err := readKey(job.State.OrderKey)
 	if err != nil {
 		return nil, overError{err}

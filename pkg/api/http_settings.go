@@ -255,11 +255,14 @@ type CertificateState struct {
 	// Compromised means that somebody else may have the key in PEM. The certificate serves until a new one is
 	// there, and then moves to Revocations.
 	Compromised bool `json:"compromised,omitempty"`
-	// Revocations has the name's former certificates that their authorities have not revoked yet.
+	// Earlier has the name's former certificates that were still valid at the last renewal. They move to
+	// Revocations when the present one is compromised, because their keys were in the same places.
+	Earlier []Revocation `json:"earlier,omitempty"`
+	// Revocations has the compromised certificates that no longer serve, until their authorities have revoked them.
 	Revocations []Revocation `json:"revocations,omitempty"`
 }
 
-// Revocation is a certificate that its ACME authority has to revoke.
+// Revocation is a former certificate, with all that its ACME authority needs to revoke it.
 type Revocation struct {
 	PEM       []byte    `json:"pem"`       // chain and key; the key signs the request, so no account is needed
 	Directory string    `json:"directory"` // the authority's URL
@@ -299,7 +302,9 @@ type ACMEAccount struct {
 	Directory string `json:"directory,omitempty"` // the authority that URL belongs to
 	URL       string `json:"url,omitempty"`       // empty: not registered yet
 	Email     string `json:"email,omitempty"`
-	Roots     []byte `json:"roots,omitempty"` // see HTTPSettings; kept for the time after a change of the authority
+	// Roots has HTTPSettings.Roots of each private authority that the cluster has used, by directory. A former
+	// authority is still asked to revoke certificates, and to deactivate accounts.
+	Roots map[string][]byte `json:"roots,omitempty"`
 	// Of is the ID of the nodes' authority. It is empty in an account that an older version has stored.
 	Of string `json:"of,omitempty"`
 	// Compromised means that the key must be replaced now, although the nodes' authority stays.
@@ -321,9 +326,8 @@ type ACMERegistration struct {
 type FormerACMEAccount struct {
 	Key       []byte    `json:"key"` // PEM
 	Directory string    `json:"directory"`
-	Roots     []byte    `json:"roots,omitempty"`
-	URL       string    `json:"url,omitempty"` // empty: the authority may know the key all the same
-	Since     time.Time `json:"since"`         // when the cluster stopped using the account
+	URL       string    `json:"url"`
+	Since     time.Time `json:"since"` // when the cluster stopped using the account
 	// Taken means that somebody has given the account another key, so the cluster cannot deactivate it.
 	Taken bool `json:"taken,omitempty"`
 	ACMEAttempts
@@ -395,4 +399,27 @@ type PendingAccount struct {
 type SuppliedCertificate struct {
 	Host   string `json:"host"`
 	Secret string `json:"secret"`
+}
+
+// Advice tells a user how to replace the certificate.
+func (c SuppliedCertificate) Advice() string {
+	return "orch cannot replace the certificate of " + c.Host + ", which is your own, in the secret " + c.Secret +
+		": get a certificate for a new key, deploy the route with it, and then have its CA revoke the old one"
+}
+
+// ReplaceCertificatesRequest asks to replace the certificates of host names, and to revoke the present ones.
+type ReplaceCertificatesRequest struct {
+	Hosts []string `json:"hosts,omitempty"`
+	All   bool     `json:"all,omitempty"` // all stored certificates, in place of Hosts
+}
+
+// ReplacedCertificates names the certificates that the leader now replaces. CertificateReplacement has the progress.
+type ReplacedCertificates struct {
+	Hosts []string `json:"hosts,omitempty"` // sorted
+	// Unrouted is the subset without a route that needs a certificate. These names get no new one.
+	Unrouted []string `json:"unrouted,omitempty"`
+	// Irrevocable is the subset whose present certificates are from the front door's own authority.
+	Irrevocable []string `json:"irrevocable,omitempty"`
+	// Supplied has the host names that a request for all certificates has left out.
+	Supplied []SuppliedCertificate `json:"supplied,omitempty"`
 }

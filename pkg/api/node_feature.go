@@ -58,6 +58,8 @@ const (
 	FeatureHaltHints NodeFeature = "halt-hints"
 	// FeatureFirewallDefaults is BypassedPort.ByDefault. An older manager drops that field from the nodes' answers.
 	FeatureFirewallDefaults NodeFeature = "firewall-defaults"
+	// FeatureRevocation is CertificateState.Compromised and Revocations. An older leader would drop them.
+	FeatureRevocation NodeFeature = "revocation"
 	// FeatureEmptyBackups is VolumeBackup.VolumeEmpty and Warning in the records of backups.
 	FeatureEmptyBackups NodeFeature = "empty-backups"
 	// FeatureIsolation: the node obeys the mark in Isolations.
@@ -95,6 +97,7 @@ var featureNames = map[NodeFeature]string{
 	FeatureClientWait:    "clients that wait for the next task",
 	FeaturePathTests:     "the newer tests of paths",
 	FeatureHaltHints:     "a network for the tasks of a shutdown",
+	FeatureRevocation:    "revocation of certificates",
 	FeatureEmptyBackups:  "records of empty backups",
 
 	FeatureFirewallDefaults: "a way to tell a firewall's rules from its default",

@@ -67,6 +67,8 @@ const (
 
 	ProblemMirrorNoImage ProblemCode = "mirror-no-image"
 
+	ProblemNotReplaced ProblemCode = "certificate-not-replaced"
+
 	ProblemRebootUnfinished ProblemCode = "reboot-unfinished"
 
 	ProblemNetworkFailed ProblemCode = "network-failed"

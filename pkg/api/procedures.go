@@ -187,6 +187,9 @@ var (
 
 	CallRetryCertificate = unary[RetryRequest, RetryResponse]("/orch.cluster/RetryCertificate", AccessAdmin, ByLeader, Writes)
 
+	CallReplaceCertificates    = unary[ReplaceCertificatesRequest, ReplacedCertificates]("/orch.cluster/ReplaceCertificates", AccessAdmin, ByLeader, Writes)
+	CallCertificateReplacement = unary[Empty, CertificateReplacement]("/orch.cluster/CertificateReplacement", AccessViewer, ByLeader, Reads)
+
 	CallForgetVolume = unary[ForgetVolumeRequest, ForgetVolumeResponse]("/orch.cluster/ForgetVolume", AccessAdmin, ByLeader, Writes)
 
 	CallNetworks      = unary[NetworksRequest, NetworkList]("/orch.cluster/Networks", AccessViewer, ByLeader, Reads)

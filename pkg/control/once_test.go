@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/consensus"
+	"github.com/orch-dev/orch/pkg/acme/certs"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/pki"
 	"github.com/orch-dev/orch/pkg/rpc"
@@ -130,6 +131,7 @@ func TestRepeatedWrites(t *testing.T) {
 		writeOf(api.CallBlock, &api.BlockRequest{Clients: []netip.Prefix{netip.MustParsePrefix("203.0.113.0/24")}, For: time.Hour}),
 		writeOf(api.CallSetList, &api.SetListRequest{Name: "office", Ranges: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}}),
 		writeOf(api.CallRemoveList, &api.ListRequest{Name: "office"}),
+		writeOf(api.CallReplaceCertificates, &api.ReplaceCertificatesRequest{All: true}),
 		writeOf(api.CallAddNotify, &api.AddNotifyRequest{Name: "chat", URL: "http://127.0.0.1:1/token-in-the-url"}),
 		writeOf(api.CallRemoveNotify, &api.NotifyRequest{Name: "chat"}),
 		writeOf(api.CallUpdateCluster, &api.UpdateClusterRequest{Autolock: new(true), UI: new(true)}),
@@ -153,6 +155,11 @@ func TestRepeatedWrites(t *testing.T) {
 		if w.path == api.CallUnmirror.Path { // a mirror that is not made yet ends without its nodes
 			g.commit(t, func(snap *api.Snapshot) []api.Change {
 				return must(api.Mirrors.Put(snap, "data", &api.Mirror{MirrorSpec: api.MirrorSpec{Volume: "data", Size: api.MinMirrorSize}, Cluster: snap.Cluster.Epoch}))
+			})
+		}
+		if w.path == api.CallReplaceCertificates.Path {
+			g.commit(t, func(snap *api.Snapshot) []api.Change {
+				return []api.Change{certs.Write(snap, "shop.example.com", api.CertificateState{PEM: []byte("x")}, time.Now())}
 			})
 		}
 		response := g.repeat(t, w)

@@ -58,7 +58,7 @@ transfer-stuck backup-failed backup-overdue backup-empty verify-failed state-not
 address-conflict address-hook-failed no-entrance rules-ignored notify-failed
 database-shared database-unfenced database-misplaced
 replica-ejected path-broken table-full
-mirror-no-image reboot-unfinished
+mirror-no-image certificate-not-replaced reboot-unfinished
 network-failed host-ip-absent`
 
 // Each code stays, and is in the table of symptoms on the on-call page.

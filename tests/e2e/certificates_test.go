@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -65,7 +66,8 @@ func trusting(t *testing.T, roots []byte, dial func(ctx context.Context, network
 }
 
 // A service with a host name gets a certificate, though the leader fails while the authority checks the
-// name. Every node that is left serves it. The route's via has a CDN, and not the authority.
+// name. Every node that is left serves it. The route's via has a CDN, and not the authority. The certificate is
+// then replaced and revoked.
 func TestCertificates(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, lab.Options{Nodes: 3, Managers: 3})
@@ -112,4 +114,35 @@ func TestCertificates(t *testing.T) {
 	if diff := cmp.Diff([]pebble.Order{{Host: host}}, made); err != nil || diff != "" {
 		t.Errorf("orders (-want +got): %v\n%s", err, diff)
 	}
+
+	// The time limit is shorter than the leader's patience with front doors that do not show the new certificate.
+	old := c.shownCertificate(t, left[0], host, authority.Issuer)
+	says(t, c.run(t, left[0], "http", "renew", "--timeout", "110s", host), []string{"has a new certificate, and the old one is revoked"})
+	for _, node := range left {
+		shown := c.shownCertificate(t, node, host, authority.Issuer)
+		if revoked, err := get[bool](pebbleClient, pebbleURL+"/revoked?"+shown); revoked || err != nil {
+			t.Errorf("the certificate at %s: revoked is %v, %v", node, revoked, err)
+		}
+	}
+	if revoked, err := get[bool](pebbleClient, pebbleURL+"/revoked?"+old); !revoked || err != nil {
+		t.Errorf("the old certificate: revoked is %v, %v", revoked, err)
+	}
+}
+
+// shownCertificate returns the certificate that a node shows for a host name: DER, in hexadecimal.
+func (c *cluster) shownCertificate(t *testing.T, node, host string, roots []byte) string {
+	t.Helper()
+	client := trusting(t, roots, func(ctx context.Context, network, _ string) (net.Conn, error) {
+		return origin{c.outside(), friend4}.dial(ctx, network, c.addr(node, 443))
+	})
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+host+"/whoami", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	res, err := client.Do(req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer res.Body.Close()
+	return hex.EncodeToString(res.TLS.PeerCertificates[0].Raw)
 }

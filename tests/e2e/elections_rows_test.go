@@ -101,7 +101,7 @@ var exemptFromElections = map[string][]string{
 	},
 	"it needs every node, and names the one that does not answer":              {"image prune"},
 	"its effect is outside the cluster, and may happen twice":                  {"notify test", "http retry"},
-	"its procedure is that of another row, or has a row in TestRepeatedWrites": {"service promote", "unlock-key"},
+	"its procedure is that of another row, or has a row in TestRepeatedWrites": {"service promote", "unlock-key", "http renew"},
 	"it needs a state that does not last through the faults of this test":      {"volume cancel", "volume forget", "ca finish"},
 }
 

@@ -22,15 +22,16 @@ const needsEngine = "a build needs a real engine"
 
 // withoutOperation has the other writing procedures that no operation names, each with its reason.
 var withoutOperation = map[string]string{
-	api.CallInit.Path:         "each day begins with it",
-	api.CallMissingPaths.Path: "the model has no bind mounts",
-	api.CallBuilder.Path:      needsEngine,
-	api.CallNodeBuilder.Path:  needsEngine,
-	api.CallImageUpload.Path:  needsEngine,
-	api.CallImageCommit.Path:  needsEngine,
-	api.CallImageBuilt.Path:   needsEngine,
-	api.CallClaimImage.Path:   needsEngine,
-	api.FetchImagePath:        "the model's nodes get their images only for tasks",
+	api.CallInit.Path:                "each day begins with it",
+	api.CallReplaceCertificates.Path: "the model has no ACME authority",
+	api.CallMissingPaths.Path:        "the model has no bind mounts",
+	api.CallBuilder.Path:             needsEngine,
+	api.CallNodeBuilder.Path:         needsEngine,
+	api.CallImageUpload.Path:         needsEngine,
+	api.CallImageCommit.Path:         needsEngine,
+	api.CallImageBuilt.Path:          needsEngine,
+	api.CallClaimImage.Path:          needsEngine,
+	api.FetchImagePath:               "the model's nodes get their images only for tasks",
 }
 
 // drivenProcedures returns the procedures that the operations name.

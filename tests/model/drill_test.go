@@ -24,6 +24,8 @@ var followedElsewhere = map[api.ProblemCode]struct{ file, test string }{
 	api.ProblemReplicaEjected: {"tests/e2e/outliers_test.go", "testEjections"},
 	api.ProblemPathBroken:     {"tests/e2e/outliers_test.go", "testBadPaths"},
 	api.ProblemTableFull:      {"tests/e2e/outliers_test.go", "testFullTable"},
+	// The model has no ACME authority.
+	api.ProblemNotReplaced: {"pkg/acme/replace_test.go", "TestReplacementFails"},
 	// The model's nodes get their images only for tasks.
 	api.ProblemMirrorNoImage: {"tests/e2e/mirrors_images_test.go", "TestSpareImages"},
 }

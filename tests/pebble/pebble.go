@@ -32,6 +32,7 @@ type Server struct {
 	DNS       *DNS   `json:"-"`
 
 	pebble    http.Handler
+	store     *db.MemoryStore
 	strict    func(keyID, key string) (http.Handler, error) // Pebble that requires an external account
 	mu        sync.Mutex
 	requests  map[string]int
@@ -50,6 +51,8 @@ const (
 	Directory   = wfe.DirectoryPath
 	NewOrder    = "/order-plz"
 	NewAccount  = "/sign-me-up"
+	Account     = "/my-account/"
+	Revoke      = "/revoke-cert"
 	Finalize    = "/finalize-order/"
 	Challenge   = "/chalZ/"
 	Certificate = "/certZ/"
@@ -83,6 +86,7 @@ func New(httpPort int, names *DNS) *Server {
 	issuer := ca.New(quiet, store, "", "ecdsa", 0, 1, map[string]ca.Profile{"default": {ValidityPeriod: 90 * 24 * 3600}})
 	validation := va.New(quiet, httpPort, 0, false, names.Addr, store)
 	front := wfe.New(quiet, store, validation, issuer, []string{"pebble.test"}, false, false, 0, 0)
+	s.store = store
 	s.pebble, s.Issuer = front.Handler(), issuer.GetRootCert(0).PEM()
 	s.strict = func(keyID, key string) (http.Handler, error) {
 		front := wfe.New(quiet, store, validation, issuer, []string{"pebble.test"}, false, true, 0, 0)
@@ -156,6 +160,15 @@ func (s *Server) Orders() []Order {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.orders)
+}
+
+// Revoked reports whether the authority has revoked a certificate (DER), and with which reason of RFC 5280.
+func (s *Server) Revoked(der []byte) (reason uint, revoked bool) {
+	entry := s.store.GetRevokedCertificateByDER(der)
+	if entry == nil || entry.Reason == nil {
+		return 0, entry != nil
+	}
+	return *entry.Reason, true
 }
 
 // Requests counts the POST requests whose path begins like this.

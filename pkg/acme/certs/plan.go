@@ -171,13 +171,24 @@ func due(s *api.CertificateState, name Name, authority *api.DoorAuthority, now t
 	if earliest := earliestRenewal(s, now); at.Before(earliest) {
 		at = earliest
 	}
-	if s.PEM == nil || s.Issuer != name.Issuer || name.Issuer == api.IssuerCluster && (authority == nil || s.Authority != authority.ID()) {
+	if !fits(s, name, authority) {
 		at = time.Time{}
 	}
 	if s.RetryAt.After(at) {
 		at = s.RetryAt
 	}
 	return at
+}
+
+// fits reports whether a name has a certificate that may serve until its renewal.
+func fits(s *api.CertificateState, name Name, authority *api.DoorAuthority) bool {
+	switch {
+	case s.PEM == nil, s.Compromised, s.Issuer != name.Issuer:
+		return false
+	case name.Issuer == api.IssuerCluster:
+		return authority != nil && s.Authority == authority.ID()
+	}
+	return true
 }
 
 // blocked returns what a user has to change before a name can get a certificate, or "".
@@ -205,7 +216,8 @@ func hasDoor(snap *api.Snapshot) bool {
 	return false
 }
 
-// unused marks certificates that no route needs any more, and removes them later.
+// unused marks certificates that no route needs any more, and removes them later. A compromised one gets no
+// successor, so it goes at once.
 func (p *Planner) unused(plan *Plan, snap *api.Snapshot, used map[string]bool, now time.Time) {
 	unused := slices.DeleteFunc(slices.Collect(maps.Keys(p.decoded)), func(host string) bool { return used[host] })
 	slices.Sort(unused)
@@ -213,13 +225,15 @@ func (p *Planner) unused(plan *Plan, snap *api.Snapshot, used map[string]bool, n
 		state := p.decoded[host].state
 		until := state.UnusedSince.Add(keepUnused)
 		switch {
+		case isCompromised(&state):
+			plan.Changes = append(plan.Changes, Write(snap, host, withdrawn(state, now), now))
 		case state.UnusedSince.IsZero():
 			state.UnusedSince = now
 			plan.Changes = append(plan.Changes, Write(snap, host, state, now))
 			plan.WakeBy(now.Add(keepUnused))
 		case until.After(now):
 			plan.WakeBy(until)
-		default:
+		case len(state.Revocations) == 0:
 			plan.Changes = append(plan.Changes, api.DeleteFile(snap.Files[FileID(api.ClassCertificate, host)]))
 		}
 	}
@@ -278,11 +292,6 @@ func Store(snap *api.Snapshot, class api.FileClass, name string, value any, now 
 	return api.Change{File: &next}
 }
 
-// Account returns the cluster's ACME account, or nil if there is none yet.
-func Account(snap *api.Snapshot) *api.ACMEAccount {
-	return valueIn[api.ACMEAccount](snap.Files[FileID(api.ClassDoorKey, api.DoorKeyAccount)])
-}
-
 // OwnAuthority returns the front door's own authority. It is nil if there is none, or if it belongs to a
 // former authority of the nodes.
 func OwnAuthority(snap *api.Snapshot) *api.DoorAuthority {
@@ -304,6 +313,7 @@ func valueIn[T any](file *api.File) *T {
 
 // Issued records a new certificate: the bundle has leaf, its chain and its key.
 func Issued(s *api.CertificateState, name Name, bundle []byte, leaf *x509.Certificate, renewAt, now time.Time) {
+	retire(s, now)
 	s.PEM, s.Issuer, s.Tried = bundle, name.Issuer, name.Issuer
 	s.NotBefore, s.NotAfter, s.RenewAt, s.IssuedAt = leaf.NotBefore, leaf.NotAfter, renewAt, now
 	s.Order, s.OrderKey, s.Interim = "", nil, nil

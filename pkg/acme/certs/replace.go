@@ -1,7 +1,6 @@
 package certs
 
 import (
-	"bytes"
 	"cmp"
 	"maps"
 	"slices"
@@ -31,14 +30,67 @@ func Replace(snap *api.Snapshot, hosts []string, now time.Time) (changes []api.C
 // markCompromised marks a name's certificate, and reports whether the state has changed. An order in progress
 // ends, because its key is as old as the certificate's.
 func markCompromised(s *api.CertificateState) bool {
-	present := cmp.Or(s.Interim, s)
-	if present.PEM == nil || present.Compromised {
+	if !HasCertificate(s) || isCompromised(s) {
 		return false
 	}
-	present.Compromised = true
+	cmp.Or(s.Interim, s).Compromised = true
 	s.Order, s.OrderKey = "", nil
 	*s = WithoutFailures(*s)
+	s.Revocations = slices.Concat(s.Revocations, s.Earlier)
+	s.Earlier = nil
+	for i := range s.Revocations {
+		s.Revocations[i].ACMEAttempts = api.ACMEAttempts{}
+	}
 	return true
+}
+
+// HasCertificate reports whether a name has a certificate, or an interim one.
+func HasCertificate(s *api.CertificateState) bool { return cmp.Or(s.Interim, s).PEM != nil }
+
+// isCompromised reports whether a name's certificate, or its interim one, awaits its replacement.
+func isCompromised(s *api.CertificateState) bool { return cmp.Or(s.Interim, s).Compromised }
+
+// retire records that the present certificate stops serving. The lists of s get new arrays, because a Planner
+// may share the old ones.
+func retire(s *api.CertificateState, now time.Time) {
+	former := []api.Revocation{{PEM: s.PEM, Directory: s.Issuer, NotAfter: s.NotAfter, Since: now}}
+	switch {
+	case s.PEM == nil, s.Issuer == api.IssuerCluster: // the front door's own authority cannot revoke
+	case s.Compromised:
+		s.Revocations = slices.Concat(s.Revocations, former)
+	default:
+		s.Earlier = slices.Concat(s.Earlier, former)
+	}
+	s.Earlier = slices.DeleteFunc(slices.Clone(s.Earlier), func(r api.Revocation) bool { return now.After(r.NotAfter) })
+	s.Compromised = false
+}
+
+// withdrawn returns the state of a name without a route, after its compromised certificate has been taken away.
+func withdrawn(s api.CertificateState, now time.Time) api.CertificateState {
+	retire(&s, now)
+	return api.CertificateState{Revocations: s.Revocations, UnusedSince: s.UnusedSince}
+}
+
+// Revocation is a certificate that awaits its revocation.
+type Revocation struct {
+	Host string
+	api.Revocation
+}
+
+// Revocations returns the certificates that await their revocation, sorted by host name. A rehearsal has none,
+// because the real cluster may still serve them.
+func (p *Planner) Revocations(snap *api.Snapshot) (list []Revocation) {
+	if snap.IsRehearsal() {
+		return nil
+	}
+	p.decode(snap)
+	for host, known := range p.decoded {
+		for _, r := range known.state.Revocations {
+			list = append(list, Revocation{host, r})
+		}
+	}
+	slices.SortStableFunc(list, func(a, b Revocation) int { return cmp.Compare(a.Host, b.Host) })
+	return list
 }
 
 // ReplaceKeys returns the changes that make the leader replace the keys that only managers know: the ACME account
@@ -56,11 +108,6 @@ func ReplaceKeys(snap *api.Snapshot, now time.Time) (changes []api.Change) {
 	return changes
 }
 
-// WriteAccount returns the change that stores the ACME account.
-func WriteAccount(snap *api.Snapshot, account *api.ACMEAccount, now time.Time) api.Change {
-	return Store(snap, api.ClassDoorKey, api.DoorKeyAccount, account, now)
-}
-
 // Stored returns the host names that have a stored state, sorted. Some may have no route any more.
 func Stored(snap *api.Snapshot) (hosts []string) {
 	for _, file := range snap.Files {
@@ -73,60 +120,56 @@ func Stored(snap *api.Snapshot) (hosts []string) {
 }
 
 // Pending returns what is left of all replacements.
-func Pending(snap *api.Snapshot) *api.CertificateReplacement {
+func Pending(snap *api.Snapshot) *api.CertificateReplacement { return new(Planner).Pending(snap) }
+
+// Pending is like the function Pending, for a caller that asks often.
+func (p *Planner) Pending(snap *api.Snapshot) *api.CertificateReplacement {
+	p.decode(snap)
 	left := &api.CertificateReplacement{Account: pendingAccount(snap), Supplied: Supplied(snap)}
-	for _, host := range Stored(snap) {
-		state := State(snap, host)
+	for _, host := range slices.Sorted(maps.Keys(p.decoded)) {
+		state := p.decoded[host].state
 		present := cmp.Or(state.Interim, &state)
 		if present.Issuer == api.IssuerCluster {
 			left.Irrevocable = append(left.Irrevocable, host)
 		}
 		switch {
 		case present.Compromised:
-			left.Hosts = append(left.Hosts, api.PendingCertificate{Host: host, Problem: present.Problem})
+			left.Hosts = append(left.Hosts, api.PendingCertificate{Host: host, Problem: replacementProblem(snap, host, &state)})
 		case len(state.Revocations) > 0:
-			left.Hosts = append(left.Hosts, api.PendingCertificate{Host: host, Replaced: true, Problem: RevocationProblem(&state)})
+			left.Hosts = append(left.Hosts, api.PendingCertificate{Host: host, Replaced: true, Problem: revocationProblem(snap, &state)})
 		}
 	}
 	return left
 }
 
-// RevocationProblem returns why a former certificate of a name is not revoked, or "".
-func RevocationProblem(s *api.CertificateState) (problem string) {
+// inRehearsal is the problem of all work that needs an ACME authority, in a rehearsal.
+const inRehearsal = "a rehearsal sends no requests to a CA"
+
+// replacementProblem returns why a compromised certificate has no successor, or "" if the leader is at work.
+func replacementProblem(snap *api.Snapshot, host string, s *api.CertificateState) string {
+	settings := Settings(snap)
+	switch {
+	case s.Interim != nil, issuer(host, &settings) == api.IssuerCluster, !s.UnusedSince.IsZero(): // no ACME order is needed
+		return ""
+	case s.Problem != "":
+		return s.Problem
+	case snap.IsRehearsal():
+		return inRehearsal
+	case DNSAccount(&settings, host) == nil && !hasDoor(snap):
+		return "no front door runs that could answer the CA: see `orch why " + api.DoorServiceName + "`"
+	}
+	return ""
+}
+
+// revocationProblem returns why a former certificate of a name is not revoked, or "" if the leader is at work.
+func revocationProblem(snap *api.Snapshot, s *api.CertificateState) (problem string) {
+	if snap.IsRehearsal() {
+		return inRehearsal
+	}
 	for _, r := range s.Revocations {
 		problem = cmp.Or(problem, r.Problem)
 	}
 	return problem
-}
-
-// pendingAccount returns what is left of the account's replacement, or nil.
-func pendingAccount(snap *api.Snapshot) *api.PendingAccount {
-	account := Account(snap)
-	if account == nil {
-		return nil
-	}
-	var problems []string
-	if MustReplace(snap, account) {
-		problems = append(problems, "")
-	}
-	for _, former := range account.Former {
-		if !bytes.Equal(former.Key, account.Key) {
-			problems = append(problems, former.Problem)
-		}
-	}
-	if account.Registration != nil {
-		problems = append(problems, account.Registration.Problem)
-	}
-	if len(problems) == 0 {
-		return nil
-	}
-	return &api.PendingAccount{Problem: cmp.Or(problems...)}
-}
-
-// MustReplace reports whether the account's key is compromised, or belongs to a former authority of the nodes.
-// No order may use such an account.
-func MustReplace(snap *api.Snapshot, account *api.ACMEAccount) bool {
-	return account.Compromised || cmp.Or(account.Of, snap.Cluster.Authority.ID()) != snap.Cluster.Issuer().ID()
 }
 
 // Supplied returns the host names whose certificates are in users' secrets, sorted.

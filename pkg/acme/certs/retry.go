@@ -130,3 +130,14 @@ func earliestRenewal(s *api.CertificateState, now time.Time) time.Time {
 	}
 	return s.IssuedAt.Add(s.NotAfter.Sub(s.NotBefore) / 30)
 }
+
+// Attempted returns the attempts at a revocation or at an account after one more has failed. until is when the
+// authority accepts the next one, if it says so.
+func Attempted(a api.ACMEAttempts, problem string, until, now time.Time) api.ACMEAttempts {
+	next := api.ACMEAttempts{Failures: a.Failures + 1, Problem: problem}
+	next.RetryAt = now.Add(afterError.pause(problem, next.Failures))
+	if until.After(next.RetryAt) {
+		next.RetryAt = until
+	}
+	return next
+}

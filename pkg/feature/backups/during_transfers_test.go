@@ -151,7 +151,7 @@ var notDuringTransfers = map[string]string{
 	"has tests of its own":                                  "BackUpVolume VerifyBackup CancelCall CancelTransfer CreateStore UpdateStore",
 	"concerns neither volumes nor their tasks": `AddAddress RemoveAddress AddNotify RemoveNotify TestNotify AddUser UpdateUser RemoveUser Admit Block SetList RemoveList
 		BackupKey UnlockKey CreateFile RemoveFile CreateNetwork RemoveNetwork FinishRotation RotateAuthority RotateGossipKey RotateToken
-		ImageBuilt PruneImages RetryCertificate UILink UpdateCluster`,
+		ImageBuilt PruneImages RetryCertificate ReplaceCertificates UILink UpdateCluster`,
 }
 
 func TestEveryCommandHasATransferRow(t *testing.T) {

@@ -52,7 +52,7 @@ func judgeWith(grants ...api.Grant) *judge {
 const refused = `
 	ClusterSettings UpdateCluster RotateGossipKey UnlockKey Backup BackupKey Authority RotateAuthority FinishRotation
 	Users AddUser UpdateUser RemoveUser UILink Admit JoinTokens RotateToken Nodes UpdateNode RemoveNode Rebalance
-	RetryCertificate CreateNetwork RemoveNetwork CreateFile RemoveFile ImageBuilt PruneImages Builder DockerChange
+	RetryCertificate ReplaceCertificates CertificateReplacement CreateNetwork RemoveNetwork CreateFile RemoveFile ImageBuilt PruneImages Builder DockerChange
 	Volumes ForgetVolume RemoveVolume Unmirror ExpireBackups VolumeBackups BackUpVolume VerifyBackup CancelCall StartTransfer WatchTransfer CancelTransfer
 	Stores CreateStore UpdateStore StoreKey RemoveStore NotifyTargets AddNotify RemoveNotify TestNotify
 	Addresses AddAddress RemoveAddress MoveAddress Diagnose Bypassed NetFrontends NetDrops NetFlows NetTrace Usage History

@@ -23,6 +23,7 @@ type Config struct {
 // New returns the feature.
 func New(cfg Config) feature.Feature {
 	mismatches := new(mismatchFinder)
+	replacements := new(replacementFinder)
 	return feature.Feature{
 		Name:  "front door",
 		Check: check,
@@ -32,14 +33,18 @@ func New(cfg Config) feature.Feature {
 		Awaited:   awaited,
 		Preflight: preflight,
 		Configure: configure,
-		Problems:  func(snap *api.Snapshot, now time.Time) []api.Problem { return problems(snap, now, mismatches) },
+		Problems: func(snap *api.Snapshot, now time.Time) []api.Problem {
+			return append(problems(snap, now, mismatches), replacementProblems(replacements.find(snap))...)
+		},
 		Facts: func(snap *api.Snapshot, now time.Time, facts *api.NodeFacts) {
 			facts.HostNames = hostNameFacts(snap, now)
 		},
 		ServeManager: func(mux *rpc.Mux, m *feature.Manager) {
-			s := server{m, mismatches}
+			s := server{m, mismatches, replacements}
 			rpc.Serve(mux, api.CallRoutes, s.routes)
 			rpc.Serve(mux, api.CallRetryCertificate, s.retry)
+			rpc.Serve(mux, api.CallReplaceCertificates, s.replace)
+			rpc.Serve(mux, api.CallCertificateReplacement, s.replacement)
 			rpc.ServeStreamWithin(mux, api.CallDoorSecrets, receiveTime, s.secrets)
 		},
 		ServeNode: func(mux *rpc.Mux) { rpc.Serve(mux, api.CallDoorFailures, cfg.failures) },
@@ -50,7 +55,8 @@ func New(cfg Config) feature.Feature {
 // server answers the managers' procedures.
 type server struct {
 	*feature.Manager
-	mismatches *mismatchFinder
+	mismatches   *mismatchFinder
+	replacements *replacementFinder
 }
 
 func (cfg Config) orderCertificates(ctx context.Context, m *feature.Manager) {

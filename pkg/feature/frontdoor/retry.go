@@ -15,7 +15,7 @@ const retryWait = 25 * time.Second
 
 // retry ends the pause after a failed attempt to get a certificate, and waits for the next attempt.
 func (s server) retry(ctx context.Context, req *api.RetryRequest) (*api.RetryResponse, error) {
-	host := strings.ToLower(strings.TrimSuffix(req.Host, "."))
+	host := hostName(req.Host)
 	var before api.CertificateState
 	res := &api.RetryResponse{}
 	if _, err := s.Replica.CommitPlan(ctx, func(snap *api.Snapshot) (changes []api.Change, err error) {
@@ -43,6 +43,9 @@ func (s server) retry(ctx context.Context, req *api.RetryRequest) (*api.RetryRes
 	return res, ctx.Err()
 }
 
+// hostName returns a name that a user has typed, in the form that routes have.
+func hostName(typed string) string { return strings.ToLower(strings.TrimSuffix(typed, ".")) }
+
 // planRetry returns the change that makes a name's next attempt due. Needless: the name needs none.
 func planRetry(snap *api.Snapshot, host string, now time.Time) (changes []api.Change, needless bool, err error) {
 	if err := snap.RefuseInRehearsal("orders no certificate"); err != nil {
@@ -56,7 +59,8 @@ func planRetry(snap *api.Snapshot, host string, now time.Time) (changes []api.Ch
 	}
 	state := certs.State(snap, host)
 	if state.Problem == "" {
-		return nil, state.PEM != nil && state.Issuer == names[at].Issuer && state.RenewAt.After(now), nil
+		fits := state.PEM != nil && !state.Compromised && state.Issuer == names[at].Issuer
+		return nil, fits && state.RenewAt.After(now), nil
 	}
 	return []api.Change{certs.Write(snap, host, certs.WithoutFailures(state), now)}, false, nil
 }

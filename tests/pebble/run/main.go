@@ -1,6 +1,7 @@
 // Command run serves Pebble and its name server at an address of a lab, for the arguments HOST=ADDRESS. It
 // prints a pebble.Server as JSON, and ends with its standard input. /orders has the accepted orders, and
-// /challenges the number of requests about challenges.
+// /challenges the number of requests about challenges. /revoked?CERTIFICATE says whether a certificate (DER, in
+// hexadecimal) is revoked.
 package main
 
 import (
@@ -9,6 +10,7 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/hex"
 	"encoding/json"
 	"encoding/pem"
 	"flag"
@@ -65,6 +67,11 @@ func run(addr string, hosts []string) error {
 	mux.HandleFunc("/orders", func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(server.Orders()) })
 	mux.HandleFunc("/challenges", func(w http.ResponseWriter, _ *http.Request) {
 		_ = json.NewEncoder(w).Encode(server.Requests(pebble.Challenge))
+	})
+	mux.HandleFunc("/revoked", func(w http.ResponseWriter, r *http.Request) {
+		der, _ := hex.DecodeString(r.URL.RawQuery)
+		_, revoked := server.Revoked(der)
+		_ = json.NewEncoder(w).Encode(revoked)
 	})
 	go func() { _ = http.Serve(listener, mux) }() //nolint:gosec // it needs no time limits
 	_, err = io.Copy(io.Discard, os.Stdin)
