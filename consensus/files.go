@@ -33,7 +33,7 @@ func openFiles(dir string, ring *seal.Ring, log raftLogger) (*files, error) {
 	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
 		return nil, errors.Join(fmt.Errorf("open raft state in %s: another process uses it: %w", dir, err), f.Close())
 	}
-	if err := f.openLog(dir, log); err != nil {
+	if err := f.openLog(dir); err != nil {
 		return nil, errors.Join(fmt.Errorf("open raft log in %s: %w", dir, err), f.Close())
 	}
 	if err := f.openSnapshots(dir, log); err != nil {

@@ -22,11 +22,11 @@ func logFile(dir string) string { return filepath.Join(dir, "log", "log.db") }
 func nextFile(dir string) string { return logFile(dir) + ".next" }
 
 // openLog opens the log in dir, completely encrypted under the newest key.
-func (f *files) openLog(dir string, log raftLogger) (err error) {
+func (f *files) openLog(dir string) (err error) {
 	if err := cleanUp(dir); err != nil {
 		return err
 	}
-	if err := f.importLegacy(dir, log); err != nil {
+	if err := f.importLegacy(dir); err != nil {
 		return err
 	}
 	if f.bolt, err = openBolt(logFile(dir)); err != nil || f.ring == nil {
