@@ -16,6 +16,8 @@ BUILD_FLAGS = -ldflags '-s -w -X main.commit=$(COMMIT) -X github.com/orch-dev/or
 
 # Run by `go run`, so that they are neither installed nor in go.mod.
 GOLANGCI_LINT = $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.12.2
+GOVULNCHECK = $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0
+ACTIONLINT = $(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 GOTESTSUM = $(GO) run gotest.tools/gotestsum@v1.13.0
 NFPM = $(GO) run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.46.3
 
@@ -26,7 +28,7 @@ LONG_TEST = ORCH_TIER=long $(GO) test -vet=off
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help deps engine go build install uninstall dist generate check markers lint generated portable dependency-rule list-tests list-parts compile-model test test-all test-bpf test-system test-e2e test-timing test-nightly test-release test-windows test-quick test-times test-apps test-tools test-model test-model-faults test-raft test-faults test-data test-elections test-upgrades test-disk test-kernel test-kernels test-mirror-gate test-mirror-faults test-mirror-mistakes test-mirror-cluster test-mirror-cases test-absences test-guides test-engines test-restics test-hosts test-story test-small test-files test-long test-race fuzz bench demo clean-lab clean
+.PHONY: help deps engine go build install uninstall dist generate check vulnerabilities workflows markers lint generated portable dependency-rule list-tests list-parts compile-model test test-all test-bpf test-system test-e2e test-timing test-nightly test-release test-windows test-quick test-times test-apps test-tools test-model test-model-faults test-raft test-faults test-data test-elections test-upgrades test-disk test-kernel test-kernels test-mirror-gate test-mirror-faults test-mirror-mistakes test-mirror-cluster test-mirror-cases test-absences test-guides test-engines test-restics test-hosts test-story test-small test-files test-long test-race fuzz bench demo clean-lab clean
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "  make %-19s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -84,6 +86,12 @@ check: go markers generated lint portable dependency-rule ## format, conflict ma
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); \
 	if [ -n "$$unformatted" ]; then echo "not formatted (run gofmt -w):"; echo "$$unformatted"; exit 1; fi
 	$(GO) vet ./...
+
+vulnerabilities: go ## known vulnerabilities in the code that the program calls; asks vuln.go.dev
+	$(GOVULNCHECK) ./cmd/orch
+
+workflows: go ## check the files in .github/workflows
+	$(ACTIONLINT)
 
 dependency-rule:
 	$(GO) test -vet=off -count=1 ./tests/deps

@@ -23,6 +23,7 @@ jobs:
           go-version-file: go.mod
       - run: sudo packaging/deps.sh dev
       - run: make check --assume-old=dependency-rule # the job test runs tests/deps
+      - run: make workflows
       - run: make dist
 
   laptops:

@@ -5,6 +5,8 @@ on:
 
 permissions:
   contents: write
+  id-token: write # signs the attestation
+  attestations: write
 
 jobs:
   release:
@@ -20,12 +22,17 @@ jobs:
       # orch cluster create looks for the release of its own version.
       - name: Compare the tag with the program's version
         run: grep -xF "const release = \"${GITHUB_REF_NAME#v}\"" cmd/orch/version.go
+      - run: make vulnerabilities
       - run: make dist RELEASE_REPOSITORY="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
       - name: Give the files names that GitHub keeps
         working-directory: dist
         run: |
           for file in *+*; do mv "$file" "${file//+/.}"; done
           sed -i 's/+/./g' SHA256SUMS
+      - name: Attest that this workflow has built the files
+        uses: actions/attest-build-provenance@v3
+        with:
+          subject-path: dist/*
       - run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "orch ${GITHUB_REF_NAME#v}" dist/*
       - name: Check the uploaded files
         run: |
