@@ -34,3 +34,33 @@ func TestDefinition(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
+
+// A mask in a name that the reader knows would give the password away.
+func TestPasswordThatEqualsAName(t *testing.T) {
+	got := Definition(&api.ServiceSpec{
+		Name: "shop_db", Alias: "db", Replicas: 1, Networks: []string{"shop_default"},
+		Task: api.TaskSpec{
+			Image: "postgres:17", User: "postgres", Env: []string{"APP_PASSWORD=shop", "POSTGRES_PASSWORD=postgres"},
+			Command: []string{"serve", "-pshop", "--peer", "shop_replica"},
+			Mounts:  []api.Mount{{Type: api.MountVolume, Source: "shop_data", Target: "/a"}, {Type: api.MountBind, Source: "/srv/shop", Target: "/b"}},
+			Files:   []api.FileRef{{Class: api.ClassSecret, Name: "shop_key", Target: "/c", Mode: 0o400}},
+		},
+	})
+	want := []Setting{
+		{"alias", "db"},
+		{"command", `["serve" "-p(hidden)" "--peer" "shop_replica"]`},
+		{"deploy.replicas", "1"},
+		{"environment.APP_PASSWORD", api.Hidden},
+		{"environment.POSTGRES_PASSWORD", api.Hidden},
+		{"image", "postgres:17"},
+		{"name", "shop_db"},
+		{"networks", `["shop_default"]`},
+		{"secrets[/c]", "shop_key (0:0, mode 0400)"},
+		{"user", "postgres"},
+		{"volumes[/a]", "volume shop_data"},
+		{"volumes[/b]", "bind /srv/shop"},
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}

@@ -120,6 +120,7 @@ func (p *Plan) secrets() *strings.Replacer {
 }
 
 // secretValues are secrets and passwords. A compose file may have put them into a command or a label too.
+// A value that maps to false is a known name, which stays as it is although a password is a part of it.
 type secretValues map[string]bool
 
 func (values secretValues) add(files map[api.FileID]*api.File, spec *api.ServiceSpec) {
@@ -133,13 +134,32 @@ func (values secretValues) add(files map[api.FileID]*api.File, spec *api.Service
 			values[value] = true
 		}
 	}
+	stackPrefix := strings.TrimSuffix(spec.Name, spec.Alias) // begins the names of the stack's services, volumes and networks
+	for _, name := range append(slices.Clone(spec.Networks), stackPrefix, spec.Task.Image) {
+		values.addName(name)
+	}
+	for _, r := range spec.HTTP {
+		values.addName(r.Host)
+	}
+}
+
+func (values secretValues) addName(name string) {
+	if !values[name] {
+		values[name] = false
+	}
 }
 
 func (values secretValues) replacer() *strings.Replacer {
+	all := api.SortedKeys(values)
+	secrets := slices.DeleteFunc(slices.Clone(all), func(value string) bool { return !values[value] || len(value) < minSecret })
 	var pairs []string
-	for _, value := range slices.Backward(api.SortedKeys(values)) { // a value before its prefixes
-		if len(value) >= minSecret {
+	for _, value := range slices.Backward(all) { // a value before its prefixes
+		isPart := func(secret string) bool { return strings.Contains(value, secret) }
+		switch {
+		case values[value] && len(value) >= minSecret:
 			pairs = append(pairs, value, api.Hidden)
+		case !values[value] && slices.ContainsFunc(secrets, isPart):
+			pairs = append(pairs, value, value)
 		}
 	}
 	return strings.NewReplacer(pairs...)

@@ -26,7 +26,10 @@ func difference(old, next fields, hide *strings.Replacer) (changes []api.FieldCh
 			if value != "" && secretPath(path) {
 				return api.Hidden
 			}
-			return secretArgument.ReplaceAllString(hide.Replace(value), "${1}${2}"+api.Hidden)
+			if !namePath.MatchString(path) {
+				value = hide.Replace(value)
+			}
+			return secretArgument.ReplaceAllString(value, "${1}${2}"+api.Hidden)
 		}
 		if old[path] != next[path] {
 			changes = append(changes, api.FieldChange{Field: path, From: show(old[path]), To: show(next[path])})
@@ -42,6 +45,10 @@ var (
 	// secretArgument matches the value in "--password x", "token=x" and "scheme://user:x@".
 	secretArgument = regexp.MustCompile(`(?i)(-[\w-]*(?:` + secretWords + `)[\w-]*"? "?|[\w-]*(?:` + secretWords + `)[\w-]*=)[^\s"]+|(://[^\s:/@]*:)[^\s@]+`)
 	hiddenPath     = regexp.MustCompile(`(^|\]\.)environment\.|^logging\.options\.|\.driverOptions\.|Headers\.|\.content$|^credentials$`)
+	// namePath matches the fields that have only names, paths or ports. The reader can guess these, so a mask in
+	// one would give the password away.
+	namePath = regexp.MustCompile(`^(name|alias|hostname|domainname|networks|network_mode|manyWriters|ports|expose)$|^(networkAliases|links|preStartStep)\.|` +
+		`(^|\]\.)(image|user|working_dir|workingDir|subpath|store|auth|certificate|redirect)$|^(volumes|secrets|configs)\[[^\]]*\]$`)
 )
 
 // secretPath reports whether a field's value is never shown. Plans end up in the logs of CI jobs.
