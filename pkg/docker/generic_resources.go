@@ -47,6 +47,16 @@ func (e *Engine) tellResources(ctx context.Context, t *api.Task, cfg *container.
 	return unlock, nil
 }
 
+// blankResourceLabels overrides an image's labels that would mark resources as taken. The engine copies an image's
+// labels to its containers, and a deployer may run any image.
+func blankResourceLabels(cfg *container.Config, ofImage map[string]string) {
+	for key := range ofImage {
+		if _, isSet := cfg.Labels[key]; !isSet && strings.HasPrefix(key, LabelResource) {
+			cfg.Labels[key] = ""
+		}
+	}
+}
+
 // freeResources returns, by kind, the names of the engine's generic resources that no other task uses.
 // Kinds without names are missing.
 func (e *Engine) freeResources(ctx context.Context, id api.TaskID) (map[string][]string, error) {

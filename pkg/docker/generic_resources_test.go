@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"context"
 	"io"
 	"net/http"
 	"strings"
@@ -29,6 +30,17 @@ func TestGenericResources(t *testing.T) {
 			t.Fatal(err)
 		}
 		return task, e.StartTask(t.Context(), task)
+	}
+	// The labels of an image become labels of its containers, but reserve nothing.
+	claimer := newTask("env", "DOCKER_", "stay")
+	claimer.Spec.Image = strings.Replace(testImage, "docker-", "claims-", 1)
+	loadImage(t, e, claimer.Spec.Image, map[string]any{"Labels": map[string]string{LabelResource + "gpu": "A,B,C"}})
+	t.Cleanup(func() { _ = e.RemoveTask(context.Background(), claimer.ID) }) // before its image
+	if _, err := e.CreateSandbox(t.Context(), claimer, api.SandboxNet{}); err != nil {
+		t.Fatal(err)
+	}
+	if err := e.StartTask(t.Context(), claimer); err != nil {
+		t.Fatal(err)
 	}
 	first, err := start(1, "stay")
 	if err != nil {

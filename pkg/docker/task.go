@@ -42,11 +42,14 @@ func (e *Engine) StartTask(ctx context.Context, t *api.Task) error {
 	if err := e.limitLog(ctx, t, &opts.HostConfig.LogConfig); err != nil {
 		return dockerd.ForUsers(err)
 	}
-	more, err := e.imageMounts(ctx, t, image, opts.HostConfig.Mounts)
+	inspected, err := e.cli().ImageInspect(ctx, image)
 	if err != nil {
-		return err
+		return dockerd.Wrap("inspect image "+image, err)
 	}
-	opts.HostConfig.Mounts = append(opts.HostConfig.Mounts, more...)
+	if built := inspected.Config; built != nil {
+		opts.HostConfig.Mounts = append(opts.HostConfig.Mounts, e.imageMounts(t, built.Volumes, opts.HostConfig.Mounts)...)
+		blankResourceLabels(opts.Config, built.Labels)
+	}
 	confined, err := e.hasSELinux(ctx)
 	if confined {
 		err = e.cfg.askForLabels(t, opts.HostConfig)

@@ -41,17 +41,13 @@ func (c *Config) anonymousVolume(t *api.Task, m *api.Mount) (name string, labels
 
 // imageMounts returns an anonymous volume for each VOLUME of the image whose path is not in
 // mounts.
-func (e *Engine) imageMounts(ctx context.Context, t *api.Task, image string, mounts []mount.Mount) ([]mount.Mount, error) {
-	res, err := e.cli().ImageInspect(ctx, image)
-	if err != nil || res.Config == nil {
-		return nil, dockerd.Wrap("inspect image "+image, err)
-	}
+func (e *Engine) imageMounts(t *api.Task, volumes map[string]struct{}, mounts []mount.Mount) []mount.Mount {
 	taken := map[string]bool{"/": true}
 	for _, m := range mounts {
 		taken[path.Clean(m.Target)] = true
 	}
 	var more []mount.Mount
-	for _, target := range api.SortedKeys(res.Config.Volumes) {
+	for _, target := range api.SortedKeys(volumes) {
 		if taken[path.Clean(target)] || !path.IsAbs(target) {
 			continue // the engine reports invalid paths
 		}
@@ -59,7 +55,7 @@ func (e *Engine) imageMounts(ctx context.Context, t *api.Task, image string, mou
 		name, labels := e.cfg.anonymousVolume(t, &api.Mount{Target: target})
 		more = append(more, mount.Mount{Type: mount.TypeVolume, Source: name, Target: target, VolumeOptions: &mount.VolumeOptions{Labels: labels}})
 	}
-	return more, nil
+	return more
 }
 
 // anonymousTargets lists, for users, the paths at which a container has anonymous volumes.
