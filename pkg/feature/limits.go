@@ -13,6 +13,8 @@ type Limits interface {
 	rpc.Guard
 	// Judge refuses a plan that reaches beyond the user's scope. Commit calls it.
 	Judge(*change.Plan) error
+	// Restores refuses stored specs that would get volumes beyond the user's scope. It asks the nodes.
+	Restores(context.Context, []api.ServiceSpec) error
 	// Sees reports whether the user may learn what happens to a service.
 	Sees(*api.Service) bool
 	// LocalImage refuses an image that the user may get only from its registry, not from the nodes.

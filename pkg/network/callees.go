@@ -83,7 +83,7 @@ func ExpectedCallees(view *api.Snapshot) Callees {
 }
 
 func (c Callees) addTask(svc *api.Service, t *api.Task) {
-	for _, name := range givenNames(svc, t, c.view.Nodes[t.NodeID]) {
+	for _, name := range GivenNames(svc, t, c.view.Nodes[t.NodeID]) {
 		c.add(name, Callee{Service: svc, Task: t, stack: svc.Stack})
 	}
 	for _, name := range defaultNames(svc, t) {

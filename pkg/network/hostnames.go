@@ -24,7 +24,7 @@ func addHostnames(z *api.Zone, view *api.Snapshot, live map[api.ServiceID][]*api
 	for _, svc := range api.Sorted(view.Services) {
 		for _, t := range live[svc.ID] {
 			addr := t.Endpoint.Addr
-			for i, name := range givenNames(svc, t, view.Nodes[t.NodeID]) {
+			for i, name := range GivenNames(svc, t, view.Nodes[t.NodeID]) {
 				h.add(name, svc.Stack, t, networks.ofService(svc))
 				if i == 0 {
 					z.Reverse[addr] = []string{name}
@@ -43,10 +43,13 @@ func addHostnames(z *api.Zone, view *api.Snapshot, live map[api.ServiceID][]*api
 	}
 }
 
-// givenNames returns the task's hostname in lower case, then the same with its domainname. Both are optional.
-func givenNames(svc *api.Service, t *api.Task, on *api.Node) []string {
-	canonical := func(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }
-	name, domain := canonical(t.Fill(svc.Spec.Task.Hostname, on)), canonical(svc.Spec.Task.Options().Domainname)
+// CanonicalName returns a name as the name server compares it: in lower case, and without a final dot.
+func CanonicalName(name string) string { return strings.ToLower(strings.TrimSuffix(name, ".")) }
+
+// GivenNames returns the task's hostname in lower case, then the same with its domainname. Both are optional.
+// The guard of deployers judges the same names.
+func GivenNames(svc *api.Service, t *api.Task, on *api.Node) []string {
+	name, domain := CanonicalName(t.Fill(svc.Spec.Task.Hostname, on)), CanonicalName(svc.Spec.Task.Options().Domainname)
 	switch {
 	case name == "":
 		return nil

@@ -2,10 +2,10 @@ package routing
 
 import (
 	"net/netip"
-	"net/url"
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/network"
 )
 
 // Callers returns the addresses of the front doors whose connections to a stopping task are all in use. A front door
@@ -41,16 +41,13 @@ func authenticates(view *api.Snapshot, server *api.Service) bool {
 	if server == nil {
 		return false
 	}
-	var names serviceNames
+	servers := authServers(view)
 	for _, svc := range view.Services {
 		for _, r := range svc.Spec.HTTP {
 			if r.ForwardAuth == nil {
 				continue
 			}
-			if names == nil {
-				names = namesOf(view)
-			}
-			if at, err := url.Parse(names.resolve(svc, r.ForwardAuth).URL); err == nil && strings.EqualFold(at.Hostname(), server.Spec.Name) {
+			if host := network.AuthHost(servers().Resolve(svc, r.ForwardAuth)); strings.EqualFold(host, server.Spec.Name) {
 				return true
 			}
 		}

@@ -98,7 +98,8 @@ func (p *Planner) planRoutes(view *api.Snapshot) []api.DoorRoute {
 	for _, s := range p.services {
 		before[s.ID] = s
 	}
-	same, names := p.last != nil, serviceNames(nil)
+	same := p.last != nil
+	servers := authServers(view)
 	p.services = nil
 	for _, svc := range view.Services {
 		if len(svc.Spec.HTTP) == 0 {
@@ -115,12 +116,11 @@ func (p *Planner) planRoutes(view *api.Snapshot) []api.DoorRoute {
 			continue
 		}
 		s.Service = svc
-		if asks && names == nil {
-			names = namesOf(view)
-		}
 		fresh := make([]api.DoorRoute, len(svc.Spec.HTTP))
 		for i, r := range svc.Spec.HTTP {
-			r.ForwardAuth = names.resolve(svc, r.ForwardAuth)
+			if asks {
+				r.ForwardAuth = servers().Resolve(svc, r.ForwardAuth)
+			}
 			fresh[i] = api.DoorRoute{
 				HTTPRoute: r, Service: svc.Spec.Name, AuthAddr: authAddr(view, r.ForwardAuth),
 				Connections: svc.Spec.Connections, Exempt: svc.Spec.Exempt,

@@ -114,6 +114,19 @@ func TestForwardAuthOfOtherStack(t *testing.T) {
 	}
 }
 
+// An alias of another stack on a common network does not take the place of a server's full name.
+func TestAliasHidesNoFullName(t *testing.T) {
+	view := doorView()
+	web, other := *view.Services["web"], *view.Services["auth2"]
+	web.Spec.Networks, other.Spec.Networks = []string{"proxy", "shop_default"}, []string{"proxy"}
+	web.Spec.HTTP = []api.HTTPRoute{{Host: "shop.example.com", ForwardAuth: &api.ForwardAuth{URL: "http://shop_auth/check"}}}
+	other.Spec.Alias = "shop_auth"
+	view = view.With([]api.Change{{Service: &web}, {Service: &other}})
+	if got := new(Planner).Plan(view, "n1", nil).Routes[0].ForwardAuth.URL; got != "http://shop_auth/check" {
+		t.Errorf("the route asks %s", got)
+	}
+}
+
 // The front door reaches the tasks of services with routes, and only those.
 func TestDoorNetworks(t *testing.T) {
 	view := doorView()

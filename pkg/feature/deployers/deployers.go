@@ -4,6 +4,9 @@
 // before it has any effect, and filters the response. result.go judges the changes that a request leads to, against
 // the state that they are committed to. Both use the rules for a spec in spec.go. The tests fail for a procedure or a
 // field without a verdict.
+//
+// A rule judges a value as it is used: after placeholders are filled in, parts are joined, and letters change their case. So
+// a rule calls the function that the value's user calls. A value that only a node can resolve is refused: see paths.go.
 package deployers
 
 import (
@@ -40,7 +43,19 @@ func (l *limits) judge() *judge { return newJudge(l.user, l.manager.Replica.Last
 
 func (l *limits) Request(ctx context.Context, req any) error {
 	j := l.judge()
-	if l.rule.request(j, req); j.err() == nil {
+	l.rule.request(j, req)
+	return l.withVolumes(ctx, j)
+}
+
+func (l *limits) Restores(ctx context.Context, specs []api.ServiceSpec) error {
+	j := l.judge()
+	j.restored(specs)
+	return l.withVolumes(ctx, j)
+}
+
+// withVolumes returns a judge's verdict, after the nodes have described the volumes that the judge has seen.
+func (l *limits) withVolumes(ctx context.Context, j *judge) error {
+	if j.err() == nil {
 		j.madeVolumes(find.Nodes(j.snap), askVolumes(ctx, l.manager, j))
 	}
 	return j.err()

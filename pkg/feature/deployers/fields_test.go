@@ -28,11 +28,11 @@ var harmlessFields = map[string]string{
 	"Target": "Host Internet Ports",
 	"TaskSpec": "Entrypoint Command Env User WorkingDir Mounts Files Health Limits Reservations Init ReadOnly CapDrop " +
 		"StopSignal StopGrace Log Container Singleton Forced Pin Hooks",
-	"ContainerOptions": "Domainname GroupAdd TTY StdinOpen ExtraHosts DNS DNSSearch DNSOptions StorageOpt ShmBytes " +
+	"ContainerOptions": "GroupAdd TTY StdinOpen ExtraHosts DNS DNSSearch DNSOptions StorageOpt ShmBytes " +
 		"MemorySwapBytes CPUShares CPUSet Devices Ulimits",
 	"ImagePin":      "Platform Platforms",
 	"RegistryAuth":  "Username Password Token",
-	"Mount":         "Target NoCopy Subpath SizeBytes Mode Shared",
+	"Mount":         "Target NoCopy SizeBytes Mode Shared",
 	"FileRef":       "Class Target UID GID Mode TaskUser TaskGroup Root ID", // the leader sets the ID by the name
 	"Healthcheck":   "Test Interval Timeout Retries StartPeriod StartInterval",
 	"Resources":     "NanoCPUs MemoryBytes Pids",
@@ -42,7 +42,7 @@ var harmlessFields = map[string]string{
 	"Ulimit":        "Soft Hard",
 	"Attended":      "Entrypoint Command Session Stack",
 	"Session":       "At By What Detail",
-	"Port":          "Target Protocol HostIP Host Allow Limit",
+	"Port":          "Target Protocol HostIP Host Allow Limit", // nodes ignore a HostIP that is not the cluster's
 	"PortRange":     "First Last Protocol",
 	"HTTPRoute":     "Path Strip Port Protocol Plain Allow AllowLists Via Rate Rule ForwardAuth Sticky MaxBody Compress ProxyProtocol RequestHeaders ResponseHeaders",
 	"RouteRule":     "Name When Priority Shared Yields Closed Redirects", // within the route's host name
@@ -153,6 +153,7 @@ var limitedFields = []struct {
 		d.spec.NetworkAliases = map[string][]string{"shop_default": {"Blog.example.com"}}
 	}},
 	{"TaskSpec.Hostname", "service=sso", func(d draft) { d.task.Hostname = "sso" }},
+	{"ContainerOptions.Domainname", "host=blog.example.com", func(d draft) { d.task.Hostname, d.options.Domainname = "blog", "Example.com." }},
 	{"ServiceSpec.Networks", "network=blog_default", func(d draft) { d.spec.Networks[0], d.Networks[0].Name = "blog_default", "blog_default" }},
 	{"ServiceSpec.Links", "service=blog_web", func(d draft) { d.spec.Links = labels{"db": "blog_web"} }},
 	{"Dependency.Service", never, func(d draft) { d.spec.DependsOn = []api.Dependency{{Service: "blog_web"}} }},
@@ -201,7 +202,8 @@ var limitedFields = []struct {
 		d.spec.Name, d.spec.Mode, d.spec.PreStartStep = api.StepName("shop_eu_web", 0), api.ModeReplicatedJob, &api.PreStartStep{Of: "shop_eu_web"}
 	}},
 
-	{"Mount.Type", "path=/etc", func(d draft) { d.mount(api.Mount{Type: api.MountBind, Source: "/srv/../etc/"}) }},
+	{"Mount.Type", "path=/etc", func(d draft) { d.mount(api.Mount{Type: api.MountBind, Source: "/./etc/"}) }},
+	{"Mount.Subpath", never, func(d draft) { d.mount(api.Mount{Source: "shop_data", Subpath: "../../blog_data/_data"}) }},
 	{"Mount.ReadOnly", "path=/etc:ro", func(d draft) { d.mount(api.Mount{Type: api.MountBind, Source: "/etc", ReadOnly: true}) }},
 	{"Mount.Source", "volume=blog_data", func(d draft) { d.mount(api.Mount{Source: "blog_data"}) }},
 	{"Mount.Source", "volume=shop_eu_next", func(d draft) { d.mount(api.Mount{Source: "shop_eu_next"}) }},
@@ -230,6 +232,7 @@ var limitedFields = []struct {
 	{"ContainerOptions.DeviceRequests", "device=gpu", func(d draft) { d.options.DeviceRequests = []api.DeviceRequest{{Count: -1}} }},
 	{"Device.Source", "device=/dev/sda", func(d draft) { d.options.Devices = []api.Device{{Source: "/dev/sda"}} }},
 	{"Ulimit.Name", root, func(d draft) { d.options.Ulimits = []api.Ulimit{{Name: "rtprio"}} }},
+	{"Ulimit.Name", root, func(d draft) { d.options.Ulimits = []api.Ulimit{{Name: "RTPRIO"}} }},
 }
 
 func TestLimitedFields(t *testing.T) {

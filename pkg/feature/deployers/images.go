@@ -35,10 +35,21 @@ func (j *judge) imageID(id string) {
 // then run it.
 func (j *judge) imageName(image string) {
 	name := repository(image)
-	taken := slices.ContainsFunc(j.others(), func(svc *api.Service) bool { return repository(svc.Spec.Task.Image) == name })
+	taken := slices.ContainsFunc(j.others(), func(svc *api.Service) bool {
+		return slices.ContainsFunc(imagesOf(&svc.Spec.Task), func(t api.TaskSpec) bool { return repository(t.Image) == name })
+	})
 	if taken || strings.Contains(name, "/") || !j.owns(j.stackFor(name, "-_")) {
 		j.need(api.GrantImage.Of(name), "give the name %s to an image of its own", name)
 	}
+}
+
+// imagesOf returns a task's spec, and one with the image of each step of pre_start.
+func imagesOf(t *api.TaskSpec) []api.TaskSpec {
+	images := []api.TaskSpec{*t}
+	for _, c := range t.Lifecycle().PreStart {
+		images = append(images, t.InitImage(&c))
+	}
+	return images
 }
 
 // image judges the image in a request. old is nil for a new service.
@@ -46,10 +57,7 @@ func (j *judge) image(t *api.TaskSpec, old *api.Service) {
 	if !j.ownsService(old) {
 		old = &api.Service{}
 	}
-	had := []api.TaskSpec{old.Spec.Task}
-	for _, c := range old.Spec.Task.Lifecycle().PreStart {
-		had = append(had, old.Spec.Task.InitImage(&c))
-	}
+	had := imagesOf(&old.Spec.Task)
 	if !slices.ContainsFunc(had, func(h api.TaskSpec) bool { return h.Image == t.Image && h.Pin.SameContent(t.Pin) }) {
 		for _, digest := range []string{t.Pin.ID, t.Pin.Digest} {
 			if digest != "" {

@@ -18,7 +18,9 @@ type judge struct {
 	missing  []api.Grant     // would remove reasons
 	failure  error           // of a lookup
 	mounted  []string        // volumes whose origin only the nodes know
+	reused   []string        // the same, for tasks that need no grant: see startsAgain
 	stackSet map[string]bool // see stacks
+	names    *foreignNames   // see foreign
 }
 
 func newJudge(user *api.User, snap *api.Snapshot) *judge { return &judge{user: user, snap: snap} }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -33,23 +32,20 @@ func (j *judge) mount(m *api.Mount) {
 			j.volume(m.Source)
 		}
 	default:
-		source := path.Clean(m.Source)
-		if m.ReadOnly {
-			source += ":ro"
-		}
-		j.need(api.GrantPath.Of(source), "mount the node's path %s", m.Source)
+		j.nodePath(m.Source, m.ReadOnly, "mount the node's path "+m.Source)
 	}
 }
 
 // driver judges how a volume is made. The local driver passes its options to mount(2).
 func (j *judge) driver(volume, driver string, options map[string]string) {
 	binds := bindOptions.MatchString(options["o"]) && slices.Contains([]string{"", "none", "bind"}, options["type"])
+	mayBind := strings.Contains(options["o"], "bind") // the kernel then ignores the type
 	switch name := cmp.Or(api.DriverName(driver), "local"); {
 	case name != "local":
 		j.need(api.GrantDriver.Of(name), "use the volume driver %s", name)
-	case len(options) == 0, options["type"] == "tmpfs" && !strings.Contains(options["o"], "bind"):
-	case binds, api.OnFileServer(name, options):
-		j.need(api.GrantPath.Of(path.Clean(options["device"])), "mount %s by the driver_opts of volume %s", options["device"], volume)
+	case len(options) == 0, options["type"] == "tmpfs" && !mayBind:
+	case binds, api.OnFileServer(name, options) && !mayBind:
+		j.nodePath(options["device"], false, fmt.Sprintf("mount %s by the driver_opts of volume %s", options["device"], volume))
 	default:
 		j.privileged(true, "these driver_opts for volume "+volume)
 	}
@@ -74,6 +70,9 @@ func (j *judge) othersMount(name string) bool {
 
 // volume needs a grant unless the name is the user's, and no other stack has had the volume first.
 func (j *judge) volume(name string) {
+	if !j.plain(name) {
+		return
+	}
 	if !slices.Contains(j.mounted, name) {
 		j.mounted = append(j.mounted, name)
 	}
@@ -104,12 +103,13 @@ func listed(n *api.Node, name string) []string {
 
 // askVolumes asks the nodes for the volumes that the judge has seen. A node that does not answer has nil.
 func askVolumes(ctx context.Context, m *feature.Manager, j *judge) map[api.NodeID]*api.MadeVolumes {
-	if len(j.mounted) == 0 {
+	seen := slices.Concat(j.mounted, j.reused)
+	if len(seen) == 0 {
 		return nil
 	}
-	names := slices.Clone(j.mounted)
+	names := slices.Clone(seen)
 	for _, n := range j.snap.Nodes {
-		for _, name := range j.mounted {
+		for _, name := range seen {
 			names = append(names, listed(n, name)...)
 		}
 	}
@@ -123,6 +123,9 @@ func askVolumes(ctx context.Context, m *feature.Manager, j *judge) map[api.NodeI
 
 // madeVolumes judges the volumes that exist. They outlive their stacks, and keep their options whatever a spec says.
 func (j *judge) madeVolumes(nodes []*api.Node, made map[api.NodeID]*api.MadeVolumes) {
+	for _, n := range nodes {
+		j.reusedVolumes(made[n.ID])
+	}
 	for _, name := range j.mounted {
 		fresh := !j.mounts(name)
 		for _, n := range nodes {
@@ -140,6 +143,19 @@ func (j *judge) madeVolumes(nodes []*api.Node, made map[api.NodeID]*api.MadeVolu
 					j.need(api.GrantVolume.Of(name), "use the volume %s, which exists on %s and was not created by the stack", name, n.Hostname)
 				}
 			}
+		}
+	}
+}
+
+// reusedVolumes is startsAgain for the options of one node's volumes. made is nil if the node does not respond.
+func (j *judge) reusedVolumes(made *api.MadeVolumes) {
+	if made == nil {
+		return
+	}
+	for _, v := range made.Volumes {
+		isMeant := func(name string) bool { return mayMeet(name, v.Name) && !j.user.Scope.Allows(api.GrantVolume.Of(name)) }
+		if slices.ContainsFunc(j.reused, isMeant) {
+			j.plain(v.Options["device"])
 		}
 	}
 }

@@ -75,9 +75,21 @@ func (j *judge) mayName(name string) bool { return j.owns(j.stackFor(name, "_"))
 
 // network needs a grant unless the network is the user's, or is new and has a name of the user.
 func (j *judge) network(name string) {
-	if old := j.snap.NetworkByName(name); old != nil && !j.owns(old.Stack) || old == nil && !j.mayName(name) {
+	if !j.mayHaveNetwork(name) {
 		j.need(api.GrantNetwork.Of(name), "use the network %s", name)
 	}
+}
+
+func (j *judge) mayHaveNetwork(name string) bool {
+	if old := j.snap.NetworkByName(name); old != nil {
+		return j.owns(old.Stack)
+	}
+	for _, n := range j.snap.Networks {
+		if strings.EqualFold(n.Name, name) && !j.owns(n.Stack) { // the name server could not tell them apart
+			return false
+		}
+	}
+	return j.mayName(name)
 }
 
 // file is like network, for a secret or config.

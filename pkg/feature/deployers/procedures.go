@@ -34,14 +34,10 @@ func init() {
 	unary(api.CallUpdate, (*judge).update, harmless)
 	unary(api.CallScale, (*judge).scale, harmless)
 	unary(api.CallRemoveStacks, (*judge).removeStacks, harmless)
-	unary(api.CallSteer, func(j *judge, req *api.SteerRequest) { j.service(&req.Service) }, harmless)
+	unary(api.CallSteer, (*judge).steer, harmless)
 	unary(api.CallRemoveServices, func(j *judge, req *api.RemoveServicesRequest) { j.services(req.Services) }, harmless)
-	unary(api.CallRestart, func(j *judge, req *api.RestartRequest) {
-		for i := range req.Names {
-			j.serviceOrTask(&req.Names[i])
-		}
-	}, harmless)
-	unary(api.CallRunJob, func(j *judge, req *api.JobRequest) { j.service(&req.Job) }, harmless)
+	unary(api.CallRestart, (*judge).restart, harmless)
+	unary(api.CallRunJob, func(j *judge, req *api.JobRequest) { j.startsAgain(j.service(&req.Job)) }, harmless)
 	unary(api.CallStopJob, func(j *judge, req *api.JobRequest) { j.service(&req.Job) }, harmless)
 	allow[api.AttachRequest, api.Empty](api.CallAttach.Path, (*judge).attach, harmless)
 

@@ -1,7 +1,9 @@
 package deployers
 
 import (
+	"reflect"
 	"slices"
+	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
@@ -67,9 +69,8 @@ func (j *judge) requested(s *api.ServiceSpec, peers []*api.ServiceSpec) {
 		j.refuse("pose as a task of `orch run`")
 	}
 	old := j.snap.ServiceByName(s.Name)
-	j.image(&s.Task, old)
-	for _, c := range s.Task.Lifecycle().PreStart {
-		j.image(new(s.Task.InitImage(&c)), old)
+	for _, image := range imagesOf(&s.Task) {
+		j.image(&image, old)
 	}
 }
 
@@ -95,6 +96,49 @@ func (j *judge) update(req *api.UpdateRequest) {
 	for _, f := range req.AddFiles {
 		j.file(f.Class, f.Name)
 	}
+	if old == nil {
+		return
+	}
+	sameProgram := api.UpdateRequest{Service: req.Service, Resolve: req.Resolve, Replicas: req.Replicas, Force: req.Force}
+	if !reflect.DeepEqual(*req, sameProgram) {
+		j.getsVolumes(&old.Spec)
+	} else if req.Force || (req.Replicas != nil && *req.Replicas > old.Spec.Replicas) {
+		j.startsAgain(old)
+	}
+}
+
+func (j *judge) steer(req *api.SteerRequest) {
+	svc := j.service(&req.Service)
+	switch {
+	case svc == nil, req.Action == api.SteerPause:
+	case req.Action != api.SteerRollback:
+		j.startsAgain(svc)
+	default:
+		if back := svc.RolledBackByUser(time.Time{}); back != nil {
+			j.getsVolumes(&back.Spec)
+		}
+	}
+}
+
+func (j *judge) restart(req *api.RestartRequest) {
+	for i := range req.Names {
+		svc, task := j.serviceOrTask(&req.Names[i])
+		if task != nil {
+			svc = j.snap.Services[task.ServiceID]
+		}
+		j.startsAgain(svc)
+	}
+}
+
+// restored judges what only the nodes know about the specs of a release.
+func (j *judge) restored(specs []api.ServiceSpec) {
+	for i := range specs {
+		if old := j.snap.ServiceByName(specs[i].Name); old != nil && old.Spec.SameTasks(&specs[i]) {
+			j.startsAgain(old)
+		} else {
+			j.getsVolumes(&specs[i])
+		}
+	}
 }
 
 func (j *judge) plan(req *api.PlanRequest) {
@@ -111,7 +155,7 @@ func (j *judge) plan(req *api.PlanRequest) {
 		j.setService(req.SetService)
 	}
 	if req.Steer != nil {
-		j.service(&req.Steer.Service)
+		j.steer(req.Steer)
 	}
 	if req.RemoveStacks != nil {
 		j.removeStacks(req.RemoveStacks)
@@ -133,7 +177,9 @@ func (j *judge) services(refs []string) {
 func (j *judge) scale(req *api.ScaleRequest) {
 	byName := make(map[string]int)
 	for ref, replicas := range req.Replicas {
-		j.service(&ref)
+		if svc := j.service(&ref); svc != nil && replicas > svc.Spec.Replicas {
+			j.startsAgain(svc)
+		}
 		byName[ref] = replicas
 	}
 	req.Replicas = byName

@@ -52,6 +52,7 @@ var defaultCaps = []string{"AUDIT_WRITE", "CHOWN", "DAC_OVERRIDE", "FOWNER", "FS
 
 func (j *judge) task(t *api.TaskSpec) {
 	j.notTheProxy(t)
+	j.plainPaths(t)
 	for i := range t.Mounts {
 		j.mount(&t.Mounts[i])
 	}
@@ -158,10 +159,13 @@ func (j *judge) options(o *api.ContainerOptions) {
 		j.privileged(!ownSysctl.MatchString(key), "the sysctl "+key)
 	}
 	for _, u := range o.Ulimits {
-		j.privileged(u.Name == "rtprio" || u.Name == "nice", "the ulimit "+u.Name)
+		name := strings.ToUpper(u.Name) // as the engine passes it on
+		j.privileged(name == "RTPRIO" || name == "NICE", "the ulimit "+u.Name)
 	}
 	for _, d := range o.Devices {
-		j.need(api.GrantDevice.Of(d.Source), "use the device %s", d.Source)
+		if j.plain(d.Source) {
+			j.need(api.GrantDevice.Of(d.Source), "use the device %s", d.Source)
+		}
 	}
 	if len(o.DeviceRequests) > 0 {
 		j.need(api.GrantDevice.Of("gpu"), "reserve devices")

@@ -91,6 +91,11 @@ func (s server) prepare(ctx context.Context, snap *api.Snapshot, req *api.RollBa
 	if err := s.goneImages(ctx, snap, back.target).check(&back.target); err != nil {
 		return nil, err
 	}
+	if limits := feature.LimitsOf(ctx); limits != nil {
+		if err := limits.Restores(ctx, back.Services); err != nil {
+			return nil, err
+		}
+	}
 	back.Paths = feature.AskPaths(ctx, s.Manager, back.Services...)
 	back.Contents = feature.AskContents(ctx, s.Manager, back.Services...)
 	warnings, err := s.CheckDeploy(ctx, back.DeployRequest)
