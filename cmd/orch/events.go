@@ -35,12 +35,17 @@ func newEventsCommand(c *cli.Daemon) *cobra.Command {
 secrets and configs, and tasks that start or end, with the reason. Events name the user of a change,
 and of exec, run, cp or port-forward. With --format json, each line is an object. --since also shows
 past events: each manager keeps them for 7 days. Of tasks that start and stop as planned, it keeps
-only those among the latest 4096 events, until it restarts. For the history of a task, see orch why.`,
+only those among the latest 4096 events, until it restarts. For the history of a task, see orch why.
+
+Admins also get the audit trail, as events of the type audit: each write of a user, each read of
+a key, and each refused call. --filter type=audit shows all of the trail, and --filter user=NAME
+includes that user's part. Without a filter, only the changes of access appear, such as a new user.`,
 		Example: `  orch events --since 10m --filter service=blog_web
-  orch events --since 2026-01-31T15:00:00 --until 2026-01-31T16:00:00 --filter type=node`,
+  orch events --since 2026-01-31T15:00:00 --until 2026-01-31T16:00:00 --filter type=node
+  orch events --since 24h --until 0s --filter type=audit --filter event=refused`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			ask := eventQuery{errOut: cmd.ErrOrStderr()}
+			ask := eventQuery{errOut: cmd.ErrOrStderr(), trail: trailReader{scope: auditScope(l.Filters)}}
 			if ask.since, err = cliflag.ParseTime("since", since, time.Now()); err != nil {
 				return err
 			}
@@ -91,7 +96,7 @@ var eventFilters = []filter.Key[api.ClusterEvent]{
 	{Name: "type", Matches: func(e *api.ClusterEvent, v string) bool {
 		return string(e.Kind) == v || string(dockerview.Event(e).Type) == v
 	},
-		Values: append(lists.Texts(api.KindNode, api.KindService, api.KindTask, api.KindNetwork, api.KindSecret, api.KindConfig),
+		Values: append(lists.Texts(api.KindNode, api.KindService, api.KindTask, api.KindNetwork, api.KindSecret, api.KindConfig, api.KindAudit),
 			"container", "image", "volume", "plugin", "daemon")}, // of the last four there are no events
 	{Name: "event", Matches: func(e *api.ClusterEvent, v string) bool {
 		return e.What == v || string(dockerview.Event(e).Action) == v
@@ -115,6 +120,7 @@ type eventQuery struct {
 	since, until time.Time // zero: now, and forever
 	matches      func(*api.ClusterEvent) bool
 	errOut       io.Writer
+	trail        trailReader
 }
 
 // clock formats an event's time, with the date if the events are from more than a day.
@@ -138,12 +144,13 @@ func (q *eventQuery) listen(ctx context.Context, client *rpc.Client, each func(*
 		defer cancel()
 		ctx = limited
 	}
-	req := &api.EventsRequest{Since: q.since}
+	req := &api.EventsRequest{Since: q.since, Audit: q.trail.scope, AuditSince: q.since}
 	open := func(ctx context.Context, each func(*api.Events) error) error {
 		return cmp.Or(rpc.Follow(ctx, client, api.CallEvents, req, each), api.Errorf(api.CodeUnavailable, "the manager has ended the stream of events"))
 	}
 	err := resume.Follow(ctx, resume.Policy{Endless: true, Waiting: retry.Announce(q.errOut)}, open, func(events *api.Events) error {
 		req.After = events.Index
+		q.trail.follow(req, events, q.errOut)
 		return q.take(events, each)
 	})
 	if errors.Is(err, errUntil) {

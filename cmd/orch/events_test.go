@@ -95,3 +95,48 @@ func TestEventsThatWereAskedFor(t *testing.T) {
 		}
 	}
 }
+
+// The filters decide how much of the audit trail is asked for. A record that the next leader sends again is shown once.
+func TestEventsShowTheAuditTrail(t *testing.T) {
+	for filters, want := range map[string]api.AuditScope{
+		"": api.AuditAccess, "type=audit": api.AuditAll, "user=alice": api.AuditAll, "user=alice type=service": "", "stack=shop": "",
+	} {
+		if got := auditScope(strings.Fields(filters)); got != want {
+			t.Errorf("the filters %q ask for the scope %q, want %q", filters, got, want)
+		}
+	}
+	ctx, interrupt := context.WithCancel(t.Context())
+	began := time.Date(2026, 1, 31, 15, 0, 0, 0, time.UTC)
+	added := api.ClusterEvent{At: began.Add(time.Second), Kind: api.KindAudit, ID: "1", Name: "AddUser", What: "done"}
+	removed := api.ClusterEvent{At: began.Add(2 * time.Second), Kind: api.KindAudit, ID: "2", Name: "RemoveUser", What: "done"}
+	var asked []time.Time
+	mux := rpc.NewMux()
+	rpc.HandleStream(mux, api.ProcEvents, func(_ context.Context, req *api.EventsRequest, send func(*api.Events) error) error {
+		asked = append(asked, req.AuditSince)
+		switch len(asked) {
+		case 1:
+			if err := send(&api.Events{Index: 7, Audited: began}); err != nil {
+				return err
+			}
+			return send(&api.Events{Index: 7, Audited: added.At, Events: []api.ClusterEvent{added}})
+		case 2:
+			return send(&api.Events{Index: 7, Audited: began.Add(time.Hour), Events: []api.ClusterEvent{added, removed}})
+		}
+		interrupt()
+		return nil
+	})
+	var out bytes.Buffer
+	cmd := newRootCommand()
+	cmd.SetOut(&out)
+	cmd.SetErr(io.Discard)
+	cmd.SetArgs([]string{"--host", "unix://" + clitest.ServeLocal(t, mux), "events", "--filter", "type=audit", "--format", "{{.name}} {{.Action}}"})
+	if err := cmd.ExecuteContext(ctx); err != nil {
+		t.Error(err)
+	}
+	if diff := cmp.Diff("AddUser done\nRemoveUser done\n", out.String()); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+	if diff := cmp.Diff([]time.Time{{}, began, began.Add(time.Hour - trailOverlap)}, asked); diff != "" {
+		t.Errorf("asked for the records since (-want +got):\n%s", diff)
+	}
+}

@@ -8,7 +8,35 @@ type EventsRequest struct {
 	After Index `json:"after,omitempty"`
 	// Since asks for past events too, as far as the manager keeps them. After takes precedence.
 	Since time.Time `json:"since,omitzero"`
+
+	// Audit also asks for records of the audit trail, as events of KindAudit. Only admins get them.
+	Audit AuditScope `json:"audit,omitempty"`
+	// AuditSince asks for the past records from this time on. Records have no index, so After does not apply to them.
+	AuditSince time.Time `json:"auditSince,omitzero"`
 }
+
+// AuditScope selects records of the audit trail. The empty scope selects none.
+type AuditScope string
+
+const (
+	AuditAccess AuditScope = "access" // the changes of users, members, keys, stores and the cluster's settings
+	AuditAll    AuditScope = "all"
+)
+
+// KindAudit is the kind of an event that is a record of the audit trail. Its Name is a procedure, its What an
+// AuditResult, and its Node the node that has answered the call.
+const KindAudit Kind = "audit"
+
+// AuditResult is what has become of a recorded call.
+type AuditResult string
+
+const (
+	AuditDone    AuditResult = "done"
+	AuditStarted AuditResult = "started" // a stream, such as that of exec; a second record follows if it fails
+	AuditFailed  AuditResult = "failed"
+	AuditRefused AuditResult = "refused" // the caller lacks the permission, or has exceeded a limit
+	AuditUnknown AuditResult = "unknown" // the call was interrupted, and may have had its effect
+)
 
 // Events are the events up to an index, in order.
 type Events struct {
@@ -18,6 +46,8 @@ type Events struct {
 	// Kept is set in the first answer to EventsRequest.Since if the manager has no events before
 	// that time.
 	Kept time.Time `json:"kept,omitzero"`
+	// Audited is the manager's time, if the stream has the records that EventsRequest.Audit asks for.
+	Audited time.Time `json:"audited,omitzero"`
 }
 
 // KindSecret and KindConfig are the kinds of a file's events.

@@ -2,7 +2,8 @@ package api
 
 // To add a procedure, add a row below, and its request and response to this package. A feature or a part of
 // pkg/control serves it with rpc.Serve, and clients call it with rpc.Do. The compiler checks both against the row.
-// The tests of pkg/api, pkg/control and pkg/node check every row's access.
+// The tests of pkg/api, pkg/control and pkg/node check every row's access. pkg/internal/audit says what the audit trail
+// records of a procedure that users call.
 
 // Answered by a node on its local socket.
 var (
@@ -115,6 +116,9 @@ var FetchImagePath = row("/orch.agent/FetchImage", AccessManager, ByNode, Writes
 
 // ShutdownPath is the procedure by which a node tells the leader that its machine shuts down. pkg/reboot has its request.
 var ShutdownPath = row("/orch.cluster/Shutdown", AccessMember, ByLeader, Writes)
+
+// AuditTrailPath is the procedure by which a manager copies the audit trail of another. pkg/internal/audit has its messages.
+var AuditTrailPath = row("/orch.cluster/AuditTrail", AccessManager, ByManager, Reads)
 
 // Forecasts and reboots.
 var (

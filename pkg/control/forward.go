@@ -26,7 +26,6 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	procedure, caller := r.URL.Path, rpc.CallerOf(r.Context())
 	if caller.By != "" {
 		if err := s.MayForward(caller.By); err != nil {
-			s.Log.Warn("refused a forwarded call", "by", caller.By, "for", caller, "procedure", procedure, "err", err)
 			rpc.WriteError(w, r, err)
 			return
 		}

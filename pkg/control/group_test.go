@@ -169,7 +169,7 @@ func (g *group) run(t *testing.T, id api.NodeID, dir, addr string, role api.Role
 	p.Server = New(Config{Manager: &feature.Manager{
 		Features: features(), Node: id, Replica: replica, Tracker: tracker,
 		Peers: peers, NewID: newID, Rand: rand.Reader, Now: time.Now, Log: log,
-	}})
+	}, Trail: newTrail(p.node.Hostname, state, log)})
 	p.client = peers.Manager(at.String())
 
 	ctx, cancel := context.WithCancel(context.Background())
@@ -218,7 +218,7 @@ func (g *group) run(t *testing.T, id api.NodeID, dir, addr string, role api.Role
 		return &api.ImageStatus{Pullable: req.Ask == api.AskAlways && p.registry.Load(), Digest: "sha256:1"}, nil
 	})
 	running.Go(func() {
-		if err := rpc.NewServer(mux, p.sec, log).ServePeers(ctx, hangsUp{listener, t.Context()}, layer.Deliver); err != nil {
+		if err := witnessed(mux, p.sec, p.Server).ServePeers(ctx, hangsUp{listener, t.Context()}, layer.Deliver); err != nil {
 			t.Error(err)
 		}
 	})

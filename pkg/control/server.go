@@ -13,6 +13,7 @@ import (
 	"github.com/orch-dev/orch/pkg/control/services"
 	"github.com/orch-dev/orch/pkg/control/settings"
 	"github.com/orch-dev/orch/pkg/feature"
+	"github.com/orch-dev/orch/pkg/internal/audit"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/wait"
 )
@@ -29,6 +30,8 @@ type Config struct {
 	Refused func() string
 	// HistoryDir is the directory for the past load and past events. Optional.
 	HistoryDir string
+	// Trail is the node's audit trail, which this manager shows to admins and to other managers. Optional.
+	Trail *audit.Trail
 }
 
 // Server checks a call's access, finds the manager that must answer, and hands the call to its subject or feature.
@@ -59,6 +62,7 @@ func New(cfg Config) *Server {
 		Members: &members.Server{Manager: m, Sign: cfg.Sign}, Settings: &settings.Server{Manager: m}, Agents: agents.New(m),
 	}
 	s.Agents.Program = cfg.Version
+	s.Observe.Trail = cfg.Trail
 	s.Services, s.Attach = &services.Server{Manager: m, Images: s.Images}, &attach.Server{Manager: m, Self: rpc.NewHandlerClient(s)}
 	m.CheckDeploy, m.ImageSources = s.Services.CheckDeploy, s.Images.SourcesFor
 	s.finish = sync.OnceValue(s.refuseCalls)

@@ -112,7 +112,7 @@ func newSite(t testing.TB) *site {
 	s.Server = New(Config{Manager: &feature.Manager{
 		Features: features(), Node: self, Replica: &leader.Replica{Store: state, Raft: raft}, Tracker: leader.NewTracker(),
 		Peers: rpc.NewPool(sec), NewID: newID, Rand: rand.Reader, Now: time.Now, Log: log,
-	}})
+	}, Trail: newTrail("first", state, log)})
 	if err := raft.Bootstrap(); err != nil {
 		t.Fatal(err)
 	}
@@ -141,7 +141,7 @@ func newSite(t testing.TB) *site {
 		}
 		return send(&api.LogChunk{Data: fmt.Appendf(nil, "%s, %d lines%s", req.Task, req.Options.Tail, about)})
 	})
-	go func() { done <- rpc.NewServer(mux, sec, log).ServePeers(ctx, hangsUp{listener, t.Context()}, nil) }()
+	go func() { done <- witnessed(mux, sec, s.Server).ServePeers(ctx, hangsUp{listener, t.Context()}, nil) }()
 	t.Cleanup(func() {
 		cancel()
 		if err := errors.Join(<-done, raft.Shutdown()); err != nil {

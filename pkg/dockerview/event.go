@@ -35,6 +35,8 @@ var actions = map[string]events.Action{
 
 func action(e *api.ClusterEvent) events.Action {
 	switch is, known := actions[e.What]; {
+	case e.Kind == api.KindAudit:
+		return events.Action(e.What)
 	case known:
 		return is
 	case e.Kind == api.KindTask:

@@ -11,6 +11,7 @@ import (
 	"github.com/orch-dev/orch/pkg/feature/dockerapi"
 	"github.com/orch-dev/orch/pkg/feature/dockerapi/dialect"
 	"github.com/orch-dev/orch/pkg/feature/dockerapi/holder"
+	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
@@ -76,7 +77,11 @@ func (n *node) serveDocker(w http.ResponseWriter, r *http.Request) error {
 		}
 	}
 	if n.current() == (locked{}) {
-		return dockerapi.ServeLocked(w, r, n.Unlock)
+		local := n.localClient()
+		defer local.Close()
+		return dockerapi.ServeLocked(w, r, func(ctx context.Context, req *api.UnlockRequest) (*api.Empty, error) {
+			return rpc.Do(ctx, local, api.CallUnlock, req) // through the API, which records the call
+		})
 	}
 	m, err := n.member()
 	if err != nil {

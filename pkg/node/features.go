@@ -66,7 +66,7 @@ func (m *member) listFeatures() feature.List {
 			Releases: releases.List,
 		}),
 		builder.New(builder.Config{DialEngine: func(ctx context.Context) (net.Conn, error) { return m.engine.Images.DialEngine(ctx) }}),
-		webui.New(webui.Config{Hostname: m.Hostname, Socket: filepath.Join(m.RunDir, SocketName)}),
+		webui.New(webui.Config{Hostname: m.Hostname, Socket: filepath.Join(m.RunDir, SocketName), Refused: m.trail.Refuse}),
 		dockerapi.New(m.docker),
 		risks.New(forecaster),
 		reboots.New(m.shutdown, forecaster.Input),

@@ -120,6 +120,7 @@ func (b *base) removeNetwork(ctx context.Context, self identity.Self, purge bool
 
 // removeRaft removes a manager's copy of the cluster's state, its keys and its history.
 func (b *base) removeRaft() error {
+	b.trail.Forget()
 	if err := os.RemoveAll(b.historyDir()); err != nil {
 		return fmt.Errorf("remove the history: %w", err)
 	}

@@ -94,8 +94,9 @@ func (m *member) openManager() error {
 			Node: g.self.Node, Replica: g.replica, Tracker: g.tracker, Peers: g.peers, Features: m.features,
 			NewID: newID, Rand: rand.Reader, Now: time.Now, Log: g.log,
 		},
-		Version: m.Version, Sign: g.signExternally, Refused: m.excluded, HistoryDir: g.historyDir(),
+		Version: m.Version, Sign: g.signExternally, Refused: m.excluded, HistoryDir: g.historyDir(), Trail: g.trail,
 	})
+	g.trail.Open(g.historyDir())
 	loop := leader.New(g.replica, g.tracker, m.features.Steps(), newID, rand.Reader, time.Now, g.log.With("part", "manager"))
 	loop.Probe = m.probeKernel
 	group := &leader.Group{Replica: g.replica, Tracker: g.tracker, Applied: g.appliedBy, Log: g.log.With("part", "group")}
@@ -120,6 +121,7 @@ func (g *manager) work() {
 	g.run("disk", g.watchDisk)
 	g.run("expired certificates", g.replaceExpired)
 	g.runFeatures()
+	g.run("audit trail", g.control.Observe.CopyTrails)
 	g.run("usage", g.control.Observe.RecordUsage)
 	id := g.id.Get()
 	if id.AwaitsVote {

@@ -301,7 +301,7 @@ func (m *member) serveAPI() error {
 	if err != nil {
 		return err
 	}
-	server := rpc.NewServer(m.api, m.sec, m.log.With("part", "api"))
+	server := m.newServer(m.api, m.log.With("part", "api"))
 	server.SetMirrorServer(m.mirrors)
 	m.run("api", func(ctx context.Context) error {
 		return server.ServePeers(ctx, l, func(conn net.Conn) {

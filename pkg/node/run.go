@@ -30,6 +30,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/docker"
+	"github.com/orch-dev/orch/pkg/internal/audit"
 	"github.com/orch-dev/orch/pkg/node/identity"
 	"github.com/orch-dev/orch/pkg/priority"
 	"github.com/orch-dev/orch/pkg/rpc"
@@ -55,6 +56,7 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	n := newNode(context.WithoutCancel(ctx), cfg, id)
 	defer n.logQueue.flush(logFlushTime)
+	defer n.trail.Flush()
 	priority.Sweep()
 	defer context.AfterFunc(ctx, func() {
 		n.prepareEnd()
@@ -70,7 +72,7 @@ func Run(ctx context.Context, cfg Config) error {
 		n.openDockerSocket()
 	}
 	n.run("local API", func(ctx context.Context) error {
-		return rpc.NewServer(n, n.sec, n.log).ServeLocal(ctx, filepath.Join(n.RunDir, SocketName), socketGroup)
+		return n.newServer(n, n.log).ServeLocal(ctx, filepath.Join(n.RunDir, SocketName), socketGroup)
 	})
 	n.log.Info("orch daemon", "version", n.Version, "node", id.Get().Node, "cluster", id.Get().ClusterID, "run-dir", n.RunDir)
 	switch s := n.current().(type) {
@@ -114,6 +116,7 @@ type base struct {
 	id    *identity.File
 	sec   *rpc.Security
 	peers *rpc.Pool // connections to other nodes
+	trail *audit.Trail
 	// sysctls records the kernel settings that the daemon changed, to restore them.
 	sysctls *sysctl.Journal
 }
@@ -132,6 +135,10 @@ func newNode(ctx context.Context, cfg Config, id *identity.File) *node {
 			sysctls: sysctl.New(filepath.Join(cfg.RunDir, "sysctls.json")),
 		},
 		parts: newParts(ctx), mux: rpc.NewMux(), logQueue: queue, state: stateOf(id.Get()),
+	}
+	n.trail = audit.New(audit.Config{Hostname: cfg.Hostname, State: n.knownState, Now: time.Now, Log: n.log})
+	if id.Get().Role == api.RoleManager { // a locked manager records the attempts to unlock it
+		n.trail.Open(n.historyDir())
 	}
 	n.handle()
 	return n

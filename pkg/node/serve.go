@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"log/slog"
 	"net/http"
 	"net/netip"
 	"os"
@@ -13,6 +14,25 @@ import (
 	"github.com/orch-dev/orch/pkg/netdev"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
+
+// newServer returns a server of the API. The audit trail sees each of its calls.
+func (b *base) newServer(handler http.Handler, log *slog.Logger) *rpc.Server {
+	server := rpc.NewServer(handler, b.sec, log)
+	server.SetWitness(b.trail.Witness)
+	return server
+}
+
+// knownState returns a manager's replica, or a worker's view of it. It returns nil on a node that has neither.
+func (n *node) knownState() *api.Snapshot {
+	m, err := n.member()
+	if err != nil {
+		return nil
+	}
+	if g := m.manager.Load(); g != nil {
+		return g.replica.LastKnown()
+	}
+	return m.view()
+}
 
 // handle registers the procedures of the API. control.Server answers those of the cluster.
 func (n *node) handle() {

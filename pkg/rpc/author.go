@@ -28,14 +28,10 @@ func authorIn(header http.Header) api.Author {
 
 // remoteAuthor returns what the API port knows of a request's author. The name of a user is in the state.
 func remoteAuthor(r *http.Request) api.Author {
-	switch peerOf(r).Role {
-	case api.RoleManager:
+	if peerOf(r).Role == api.RoleManager {
 		return authorIn(r.Header)
-	case api.RoleUser:
-		host, _, _ := net.SplitHostPort(r.RemoteAddr)
-		return api.Author{From: host}
 	}
-	return api.Author{}
+	return api.Author{From: hostOf(r.RemoteAddr)}
 }
 
 // process is the peer of a connection to the local socket.
@@ -53,4 +49,11 @@ func localAuthor(r *http.Request) api.Author {
 		return authorIn(r.Header)
 	}
 	return api.Author{User: peer.account}
+}
+
+// WithPeerAuthor makes the account at the other end of a unix socket the author of the calls that are made with the
+// context. It is the http.Server.ConnContext of another socket of the daemon.
+func WithPeerAuthor(ctx context.Context, conn net.Conn) context.Context {
+	peer, _ := withProcess(ctx, conn).Value(processKey{}).(process)
+	return api.WithAuthor(ctx, api.Author{User: peer.account})
 }

@@ -31,14 +31,12 @@ func CallerOf(ctx context.Context) Caller {
 	return caller
 }
 
-// WithCaller sets the caller for procedures called within this process. It drops the previous caller's guard.
+// WithCaller sets the caller for procedures called within this process. It drops the previous caller's guard and witness.
 func WithCaller(ctx context.Context, c Caller) context.Context {
+	if ctx.Value(witnessKey{}) != nil {
+		ctx = context.WithValue(ctx, witnessKey{}, nil)
+	}
 	return context.WithValue(WithGuard(ctx, nil), callerKey{}, c)
-}
-
-// identified returns a request with its caller and its author.
-func identified(r *http.Request, c Caller, by api.Author) *http.Request {
-	return r.WithContext(api.WithAuthor(WithCaller(r.Context(), c), by))
 }
 
 // Anonymous reports whether the caller has shown no identity.
@@ -85,11 +83,15 @@ func forwardFor(c Caller) string {
 
 // withPeer adds the identity of the peer to the context of a connection that the gate accepted.
 func withPeer(ctx context.Context, conn net.Conn) context.Context {
-	var peer Caller
-	if shown := conn.(*tls.Conn).ConnectionState().PeerCertificates; len(shown) > 0 {
+	return context.WithValue(ctx, peerKey{}, peerOn(conn.(*tls.Conn)))
+}
+
+// peerOn returns the peer of a connection after a successful handshake.
+func peerOn(conn *tls.Conn) (peer Caller) {
+	if shown := conn.ConnectionState().PeerCertificates; len(shown) > 0 {
 		peer.Identity, _ = pki.IdentityOf(shown[0]) // checkPeer has checked it
 	}
-	return context.WithValue(ctx, peerKey{}, peer)
+	return peer
 }
 
 func peerOf(r *http.Request) Caller {

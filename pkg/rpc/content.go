@@ -25,12 +25,14 @@ func HandleContent[Req any](m *Mux, procedure string, open func(context.Context,
 			WriteError(w, r, api.Errorf(api.CodeInvalid, "read the request: %v", err))
 			return
 		}
+		witnessOf(r.Context()).Received(req)
 		content, err := open(r.Context(), req)
 		if err != nil {
 			WriteError(w, r, err)
 			return
 		}
 		defer content.Close()
+		witnessOf(r.Context()).Ended(nil) // a part of the content may be enough for the caller
 		w.Header().Set("Content-Type", "application/octet-stream")
 		if _, err := io.Copy(w, content); err != nil {
 			panic(http.ErrAbortHandler) // the caller notices that the content is incomplete
@@ -46,9 +48,12 @@ func HandleUpload[Req any](m *Mux, procedure string, take func(context.Context, 
 			WriteError(w, r, api.Errorf(api.CodeInvalid, "read the request: %v", err))
 			return
 		}
+		witnessOf(r.Context()).Received(req)
 		if err := take(r.Context(), req, r.Body); err != nil {
 			WriteError(w, r, err)
+			return
 		}
+		witnessOf(r.Context()).Ended(nil)
 	})
 }
 

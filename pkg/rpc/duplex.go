@@ -136,11 +136,11 @@ func HandleDuplex[Req any](m *Mux, procedure string, fn func(context.Context, *R
 		if err := json.Unmarshal(first.Data, req); err != nil {
 			return toWire(api.Errorf(api.CodeInvalid, "read the request: %v", err))
 		}
-		if err := GuardOf(ctx).Request(ctx, req); err != nil {
-			return toWire(err)
+		if err := admitStream(ctx, req); err != nil {
+			return ended(ctx, err)
 		}
 		err = fn(ctx, req, &Duplex{send: stream.Send, receive: stream.Receive, close: func() {}})
-		return toWire(withCause(ctx, err))
+		return ended(ctx, err)
 	}, append(options(), connect.WithReadMaxBytes(maxFrame))...)
 	m.add(procedure, handler.ServeHTTP)
 }

@@ -39,6 +39,7 @@ type gate struct {
 	raft      func(net.Conn)
 	mirrors   MirrorServer
 	log       *slog.Logger
+	refused   func(from net.Addr, peer Caller, err error) // for peers that have shown a certificate
 	guests    guests
 	quota     *quota // connections of members other than managers
 	api       chan net.Conn
@@ -49,8 +50,8 @@ type gate struct {
 func newGate(l net.Listener, sec *Security, raft func(net.Conn), log *slog.Logger) *gate {
 	return &gate{
 		Listener: l, guestTime: guestTime, config: sec.server(raft != nil), raft: raft, log: log,
-		quota: newQuota(maxConnections, 0),
-		api:   make(chan net.Conn), closed: make(chan struct{}),
+		quota: newQuota(maxConnections, 0), refused: func(net.Addr, Caller, error) {},
+		api: make(chan net.Conn), closed: make(chan struct{}),
 	}
 }
 
@@ -84,6 +85,9 @@ func (g *gate) admit(ctx context.Context, guest *guest) {
 	defer cancel()
 	if err := conn.HandshakeContext(handshake); err != nil {
 		g.log.Debug("refused a connection", "from", conn.RemoteAddr(), "err", err)
+		if errors.As(err, new(*tls.CertificateVerificationError)) || len(conn.ConnectionState().PeerCertificates) > 0 {
+			g.refused(conn.RemoteAddr(), Caller{}, err) // the certificate proves nothing about the peer
+		}
 		_ = conn.Close()
 		return
 	}
@@ -91,7 +95,7 @@ func (g *gate) admit(ctx context.Context, guest *guest) {
 	if len(state.PeerCertificates) == 0 {
 		time.AfterFunc(g.guestTime, func() { _ = conn.Close() })
 	} else if err := g.become(guest, state.PeerCertificates[0]); err != nil {
-		g.log.Warn("refused a connection", "from", conn.RemoteAddr(), "err", err)
+		g.refused(conn.RemoteAddr(), peerOn(conn), err)
 		_ = conn.Close()
 		return
 	}

@@ -28,7 +28,7 @@ func (s *Server) HandlerOver() func(http.ResponseWriter, *http.Request, Caller) 
 	guarded := s.guard(s.mux)
 	return func(w http.ResponseWriter, r *http.Request, sender Caller) {
 		if sender.Local {
-			s.mux.ServeHTTP(w, identified(r, sender, authorIn(r.Header)))
+			s.mux.ServeHTTP(w, s.identified(r, sender, authorIn(r.Header)))
 			return
 		}
 		guarded(w, r.WithContext(context.WithValue(r.Context(), peerKey{}, sender)))

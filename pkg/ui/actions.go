@@ -20,13 +20,11 @@ type action func(*rpc.Client, *http.Request) (done string, err error)
 func (s *Server) act(do action) http.Handler {
 	return s.signedIn(func(w http.ResponseWriter, r *http.Request, who Visitor) {
 		if err := who.mayChange(); err != nil {
+			s.Refused.record(who.author(r), "UIAction", r.URL.Path+", "+err.Error())
 			answer(w, message{}, err)
 			return
 		}
 		done, err := do(s.Client, r.WithContext(api.WithAuthor(r.Context(), who.author(r))))
-		if err == nil {
-			s.Log.Info("changed on the web page", "what", done, "user", who.Name, "from", r.RemoteAddr)
-		}
 		answer(w, message{Done: done}, err)
 	})
 }

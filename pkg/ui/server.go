@@ -46,12 +46,22 @@ type Sessions interface {
 	Visitor(token string) (Visitor, bool)
 }
 
+// Refused records that the web UI has turned a visitor away without a call of the API. It may be nil.
+type Refused func(by api.Author, action, why string)
+
+func (f Refused) record(by api.Author, action, why string) {
+	if f != nil {
+		f(by, action, why)
+	}
+}
+
 // Server is the page of one cluster.
 type Server struct {
 	Client   *rpc.Client // of a manager
 	Sessions Sessions
 	Name     string // of the cluster or the manager, for the page's header
 	Log      *slog.Logger
+	Refused  Refused
 
 	connState func(net.Conn, http.ConnState) // optional
 	feed      feed
@@ -126,11 +136,13 @@ func (s *Server) handler() http.Handler {
 		mux.Handle("POST /api"+path, s.act(do))
 	}
 	mux.HandleFunc("POST /api/sign-in", func(w http.ResponseWriter, r *http.Request) {
-		token, err := s.Sessions.SignIn(r.Context(), r.PostFormValue("code"))
+		ctx := api.WithAuthor(r.Context(), Visitor{}.author(r))
+		token, err := s.Sessions.SignIn(ctx, r.PostFormValue("code"))
 		answer(w, message{Token: token}, err)
 	})
 	mux.HandleFunc("POST /api/sign-out", func(w http.ResponseWriter, r *http.Request) {
-		answer(w, message{}, s.Sessions.SignOut(r.Context(), tokenOf(r)))
+		who, _ := s.Sessions.Visitor(tokenOf(r))
+		answer(w, message{}, s.Sessions.SignOut(api.WithAuthor(r.Context(), who.author(r)), tokenOf(r)))
 	})
 	mux.HandleFunc("GET /", serveShell)
 	return http.MaxBytesHandler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -154,6 +166,9 @@ func (s *Server) signedIn(next func(http.ResponseWriter, *http.Request, Visitor)
 		token := tokenOf(r)
 		who, ok := s.Sessions.Visitor(token)
 		if !ok {
+			if token != "" || r.Method != http.MethodGet { // otherwise a browser has only opened the page
+				s.Refused.record(Visitor{}.author(r), "UISession", "the browser is not signed in")
+			}
 			w.Header().Set("WWW-Authenticate", "Bearer")
 			writeMessage(w, http.StatusUnauthorized, message{Error: "you are not signed in"})
 			return

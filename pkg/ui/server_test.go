@@ -21,7 +21,9 @@ import (
 
 func TestAccess(t *testing.T) {
 	session := NewLoopback(Visitor{Role: api.UserViewer})
-	handler := (&Server{Sessions: session, Log: slog.New(slog.DiscardHandler)}).handler() // no request may reach a manager
+	var refused []string
+	record := func(by api.Author, action, _ string) { refused = append(refused, by.String()+" "+action) }
+	handler := (&Server{Sessions: session, Log: slog.New(slog.DiscardHandler), Refused: record}).handler() // no request may reach a manager
 	for _, c := range []struct {
 		method, path, token, body string
 		want                      int
@@ -46,6 +48,11 @@ func TestAccess(t *testing.T) {
 		if handler.ServeHTTP(w, r); w.Code != c.want {
 			t.Errorf("%s %s %s: status %d, want %d", c.method, c.path, c.body, w.Code, c.want)
 		}
+	}
+	// The first view without a token is no refusal, and Sessions records the attempts to sign in.
+	want := strings.Repeat("web UI@192.0.2.1 UISession,", 3) + strings.Repeat("web UI@192.0.2.1 UIAction,", 3)
+	if got := strings.Join(refused, ",") + ","; got != want {
+		t.Errorf("the audit trail gets %s, want %s", got, want)
 	}
 }
 

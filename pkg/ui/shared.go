@@ -28,6 +28,7 @@ type Shared struct {
 	State    State
 	Client   *rpc.Client // of the local socket
 	Log      *slog.Logger
+	Refused  Refused
 
 	unknown *rpc.Limiter[api.NodeID] // see unknownCodes
 }
@@ -87,15 +88,20 @@ func (s *Shared) serve(ctx context.Context, port uint16) error {
 	}()
 	certificates := &certificates{node: s.Node, state: s.State}
 	config := &tls.Config{GetCertificate: certificates.get, NextProtos: []string{"h2", "http/1.1"}, MinVersion: tls.VersionTLS12}
-	page := &Server{Client: s.Client, Sessions: s, Name: s.Hostname, Log: s.Log, connState: limitSources()}
+	page := &Server{Client: s.Client, Sessions: s, Name: s.Hostname, Log: s.Log, Refused: s.Refused, connState: limitSources()}
 	return page.Serve(ctx, tls.NewListener(netutil.LimitListener(l, maxConnections), config))
 }
 
 // SignIn implements Sessions. It returns when this manager's replica has the session.
 func (s *Shared) SignIn(ctx context.Context, code string) (string, error) {
-	// A code that is unknown here may be too new for this replica.
-	if s.State.LastKnown().Cluster.UISession(code, time.Now()) == nil && !s.unknown.Allow(s.Node) {
+	cluster, by := s.State.LastKnown().Cluster, api.AuthorOf(ctx)
+	switch link := cluster.UISession(code, time.Now()); {
+	case link == nil && !s.unknown.Allow(s.Node): // a code that is unknown here may be too new for this replica
+		s.Refused.record(by, "UISignIn", "too many unknown codes")
 		return "", api.UsedUILink()
+	case link != nil && cluster.User(link.User) != nil:
+		by.User = cluster.User(link.User).Name
+		ctx = api.WithAuthor(ctx, by)
 	}
 	ctx, cancel := context.WithTimeout(ctx, ioTime/2)
 	defer cancel()

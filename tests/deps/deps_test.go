@@ -143,7 +143,7 @@ var rules = map[string]rule{
 	// Loops.
 	"pkg/acme":    {ours: []string{"pkg/api", "pkg/pki", "pkg/acme/certs"}, outside: []string{"github.com/mholt/acmez", "github.com/go-acme/lego", "github.com/miekg/dns"}},
 	"pkg/agent":   {ours: loop("pkg/rpc")},
-	"pkg/control": {ours: loop("pkg/feature", "pkg/rpc", "pkg/control/agents", "pkg/control/attach", "pkg/control/images", "pkg/control/members", "pkg/control/observe", "pkg/control/resources", "pkg/control/services", "pkg/control/settings")},
+	"pkg/control": {ours: loop("pkg/feature", "pkg/internal/audit", "pkg/rpc", "pkg/control/agents", "pkg/control/attach", "pkg/control/images", "pkg/control/members", "pkg/control/observe", "pkg/control/resources", "pkg/control/services", "pkg/control/settings")},
 	"pkg/leader":  {ours: loop("pkg/capacity", "consensus", "consensus/store")},
 	"pkg/metrics": {ours: loop("pkg/atomicfile", "pkg/dataplane", "pkg/dns", "pkg/feature", "pkg/overview", "pkg/plain", "pkg/reboot", "consensus"), outside: []string{"github.com/prometheus/client_golang"}},
 
@@ -155,7 +155,7 @@ var rules = map[string]rule{
 	"pkg/control/attach":           {ours: feature()},
 	"pkg/control/images":           {ours: feature(), outside: []string{"github.com/docker/go-units"}},
 	"pkg/control/members":          {ours: feature("pkg/leader", "pkg/reboot")},
-	"pkg/control/observe":          {ours: feature("pkg/history", "pkg/resume", "consensus/store")},
+	"pkg/control/observe":          {ours: feature("pkg/history", "pkg/internal/audit", "pkg/resume", "consensus/store")},
 	"pkg/control/resources":        {ours: feature()},
 	"pkg/control/services":         {ours: feature("pkg/control/images", "pkg/control/internal/pace", "pkg/overview", "pkg/reboot"), outside: []string{"github.com/docker/go-units"}},
 	"pkg/control/settings":         {ours: feature("pkg/backup", "pkg/leader", "pkg/seal")},
@@ -198,6 +198,9 @@ var rules = map[string]rule{
 	// Floating addresses, and the choice of their holders.
 	"pkg/feature/addresses":          {ours: feature("pkg/feature/addresses/election", "pkg/floating", "pkg/reboot")},
 	"pkg/feature/addresses/election": {pure: true, ours: []string{"pkg/api"}},
+
+	// Records the calls of users.
+	"pkg/internal/audit": {ours: []string{"pkg/api", "pkg/rpc"}},
 
 	// Continues streams at another manager.
 	"pkg/resume": {ours: []string{"pkg/api", "pkg/rpc"}},

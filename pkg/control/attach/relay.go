@@ -26,6 +26,9 @@ func (s *Server) Attach(ctx context.Context, req *api.AttachRequest, user *rpc.D
 	if req.Forward != nil {
 		s.sessions.forgetIf(req.ID, func(task api.TaskID) bool { return superseded(s.Replica.LastKnown(), task, req.Task) })
 	}
+	if req.Exec != nil {
+		req.ID = "" // each command is a session of its own, with an event
+	}
 	task, err := s.open(ctx, req.ID, req.Task, session)
 	if err != nil {
 		return err

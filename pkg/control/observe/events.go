@@ -20,8 +20,8 @@ import (
 const (
 	// eventsRest is the pause between two messages of a stream.
 	eventsRest = 100 * time.Millisecond
-	// eventsLook is how often a stream checks that this manager is still the leader. A
-	// manager that is cut off receives no changes that could wake the stream.
+	// eventsLook is how often a stream checks that this manager is still the leader, and looks at the
+	// audit trail. A manager that is cut off receives no changes that could wake the stream.
 	eventsLook = time.Second
 	// eventsTime is how long a caller may take to receive a message. Slow callers miss
 	// nothing: the next message continues from the store's history.
@@ -41,13 +41,20 @@ func (s *Server) Events(ctx context.Context, req *api.EventsRequest, send func(*
 		message.Index = s.Replica.Index()
 	}
 	watch := s.Replica.Watch(message.Index)
-	for {
-		if err := send(message); err != nil {
-			return err
+	trail := s.newAuditReader(ctx, req)
+	for idle := false; ; {
+		trail.addTo(message)
+		if !idle || len(message.Events) > 0 {
+			if err := send(message); err != nil {
+				return err
+			}
+			wait.Sleep(ctx, eventsRest)
 		}
-		wait.Sleep(ctx, eventsRest)
 		deltas, err := s.nextChanges(ctx, watch)
+		idle = errors.Is(err, context.DeadlineExceeded)
 		switch {
+		case idle:
+			message = &api.Events{Index: message.Index}
 		case errors.Is(err, store.ErrTooOld):
 			message = &api.Events{Index: s.Replica.Index(), Missed: true}
 			watch = s.Replica.Watch(message.Index)
@@ -59,22 +66,19 @@ func (s *Server) Events(ctx context.Context, req *api.EventsRequest, send func(*
 	}
 }
 
-// nextChanges waits for changes. It fails once this manager is not the leader any more,
-// unless the caller asked for this manager's own replica.
+// nextChanges waits for changes, and returns context.DeadlineExceeded after eventsLook. It fails once this manager is
+// not the leader any more, unless the caller asked for this manager's own replica.
 func (s *Server) nextChanges(ctx context.Context, watch *store.Watch) ([]store.Delta, error) {
-	for {
-		look, cancel := context.WithTimeout(ctx, eventsLook)
-		deltas, err := watch.Next(look)
-		cancel()
-		switch {
-		case ctx.Err() != nil:
-			return nil, api.Errorf(api.CodeUnavailable, "this manager is shutting down: ask another")
-		case !s.Leads() && rpc.ReadIn(ctx) != api.ReadStale:
-			return nil, api.Errorf(api.CodeUnavailable, "this manager is not the leader any more")
-		case !errors.Is(err, context.DeadlineExceeded):
-			return deltas, err
-		}
+	look, cancel := context.WithTimeout(ctx, eventsLook)
+	defer cancel()
+	deltas, err := watch.Next(look)
+	switch {
+	case ctx.Err() != nil:
+		return nil, api.Errorf(api.CodeUnavailable, "this manager is shutting down: ask another")
+	case !s.Leads() && rpc.ReadIn(ctx) != api.ReadStale:
+		return nil, api.Errorf(api.CodeUnavailable, "this manager is not the leader any more")
 	}
+	return deltas, err
 }
 
 // eventsOf translates changes to events for users.

@@ -5,12 +5,16 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/history"
+	"github.com/orch-dev/orch/pkg/internal/audit"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
 // Server answers the procedures of this package.
 type Server struct {
 	*feature.Manager
+	// Trail is the node's audit trail. Optional.
+	Trail *audit.Trail
+
 	examined *rpc.Limiter[api.NodeID] // diagnoses for a user
 	past     eventLog
 	loads    loads
@@ -30,6 +34,7 @@ func New(m *feature.Manager, historyDir string) *Server {
 // Serve adds the procedures.
 func (s *Server) Serve(mux *rpc.Mux) {
 	rpc.ServeStreamWithin(mux, api.CallEvents, eventsTime, s.Events)
+	rpc.ServeStreamWithin(mux, audit.CallCopy, eventsTime, s.sendTrail)
 	rpc.ServeStream(mux, api.CallServiceLogs, s.ServiceLogs)
 	rpc.ServeStream(mux, api.CallStackLogs, s.StackLogs)
 	handleAsk(mux, s, api.CallAskFrontends, api.CallNetFrontends)

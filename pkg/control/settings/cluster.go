@@ -151,9 +151,6 @@ func (s *Server) RotateGossipKey(ctx context.Context, _ *api.Empty) (*api.Empty,
 		}
 		return leader.BeginGossipKey(snap, api.NewGossipKey(s.Rand)), &api.Empty{}, nil
 	})
-	if err == nil {
-		s.Log.Info("replacing the gossip key")
-	}
 	return &api.Empty{}, err
 }
 

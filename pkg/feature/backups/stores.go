@@ -219,14 +219,10 @@ func (s *server) removeStore(ctx context.Context, req *api.StoreRequest) (*api.E
 			return nil, err
 		}
 	}
-	res, err := feature.Respond(ctx, s.Manager, func(snap *api.Snapshot) ([]api.Change, *api.Empty, error) {
+	return feature.Respond(ctx, s.Manager, func(snap *api.Snapshot) ([]api.Change, *api.Empty, error) {
 		changes, err := planStoreRemoval(snap, req.Name, gone)
 		return changes, &api.Empty{}, err
 	})
-	if err == nil {
-		s.Log.Info("store removed", "store", req.Name)
-	}
-	return res, err
 }
 
 // isGone reports whether a store's location has lost its repository. Such a store can be removed and created again

@@ -39,7 +39,6 @@ func relay(ctx context.Context, m *feature.Manager, id api.NodeID, user *rpc.Dup
 	}
 	node, err := rpc.Open(ctx, m.Peers.Node(n), api.CallNodeBuilder, &api.Empty{})
 	if err == nil {
-		m.Log.Info("connected a user to a node's engine for a build", "user", api.AuthorOf(ctx).User, "node", n.Hostname)
 		err = rpc.Relay(ctx, user, node)
 	}
 	if _, answered := errors.AsType[*api.Error](err); err == nil || answered || errors.Is(err, rpc.ErrUnknownProcedure) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/feature/dockerapi/holder"
+	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
@@ -84,7 +85,7 @@ func (s *Socket) answer(ctx context.Context, l net.Listener) {
 	requests, cut := context.WithCancel(context.WithoutCancel(ctx))
 	defer cut()
 	server := &http.Server{
-		Handler: s.Handler, BaseContext: func(net.Listener) context.Context { return requests },
+		Handler: s.Handler, BaseContext: func(net.Listener) context.Context { return requests }, ConnContext: rpc.WithPeerAuthor,
 		ErrorLog: slog.NewLogLogger(s.Log.Handler(), slog.LevelWarn),
 	}
 	defer server.Close()

@@ -25,7 +25,6 @@ func (s server) capture(ctx context.Context, req *api.CaptureRequest, send func(
 	if err != nil {
 		return err
 	}
-	s.Log.Info("a user captures packets", "user", api.AuthorOf(ctx).User, "of", req.Name)
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for _, t := range tasks {

@@ -46,7 +46,6 @@ func (s server) link(ctx context.Context, req *api.UILinkRequest) (*api.UILink, 
 	if err != nil {
 		return nil, err
 	}
-	s.Log.Info("link to the web page created", "role", link.Role, "for", rpc.CallerOf(ctx))
 	return link, nil
 }
 

@@ -15,6 +15,8 @@ type Config struct {
 	Hostname string
 	// Socket is the daemon's local socket. The web UI is a client of the API.
 	Socket string
+	// Refused records a refusal of the web UI in the audit trail.
+	Refused ui.Refused
 }
 
 // New returns the feature.
@@ -30,7 +32,10 @@ func New(cfg Config) feature.Feature {
 			rpc.Serve(mux, api.CallUISignOut, s.signOut)
 		},
 		RunManager: func(ctx context.Context, m *feature.Manager) error {
-			page := &ui.Shared{Node: m.Node, Hostname: cfg.Hostname, State: m.Replica, Client: rpc.NewLocalClient(cfg.Socket), Log: m.Log.With("part", "page")}
+			page := &ui.Shared{
+				Node: m.Node, Hostname: cfg.Hostname, State: m.Replica, Client: rpc.NewLocalClient(cfg.Socket),
+				Log: m.Log.With("part", "page"), Refused: cfg.Refused,
+			}
 			return page.Run(ctx)
 		},
 	}
