@@ -2,12 +2,16 @@ package e2e
 
 import (
 	"fmt"
+	"os/exec"
 	"slices"
+	"strings"
 	"testing"
+
+	"github.com/orch-dev/orch/pkg/api"
 )
 
 func init() {
-	cases = append(cases, userCase{"vpn-sidecar", testSidecar})
+	cases = append(cases, userCase{"vpn-sidecar", testSidecar}, userCase{"later-card", testLaterCard})
 }
 
 // testSidecar deploys a service in the network of another one, and one in the nodes' network.
@@ -46,4 +50,29 @@ func testSidecar(t *testing.T, d *desk) {
 		return err
 	})
 	answers("the sidecar answers again", d.outside(), d.addr("n1", 18320))
+}
+
+// testLaterCard publishes a port at an address that no node has yet. The caller's node has no route to that address.
+func testLaterCard(t *testing.T, d *desk) {
+	const addr, absent = "198.51.100.77", "no node has the address 198.51.100.77"
+	onNode := func(commands string) {
+		cmd := exec.Command("ip", "-n", d.NamespaceName("n2"), "-batch", "-")
+		cmd.Stdin = strings.NewReader(commands)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("%s: %v: %s", commands, err, out)
+		}
+	}
+	d.do(t, []string{absent}, "deploy", "card")
+	d.awaitOutput(t, absent, "service", "ls")
+	onNode("link add later0 type bridge\naddr add " + addr + "/32 dev later0\nlink set later0 up\n")
+	for _, from := range []vantage{d.on("n2"), d.inside(t, d.mustServe(t, "card_caller")[0])} {
+		await(t, patience, "the port answers", func() error {
+			_, err := from.whoami(at(addr, 18377))
+			return err
+		})
+	}
+	d.awaitNoProblem(t, api.ProblemHostIPAbsent)
+	onNode("link del later0\n")
+	d.awaitOutput(t, absent, "service", "ls")
+	d.do(t, nil, "stack", "rm", "card")
 }
