@@ -53,6 +53,7 @@ package_of() {
 	ssh)            names="openssh-client openssh-clients openssh-client" ;;
 	sshd)           names="openssh-server openssh-server openssh-server" ;;
 	restic)         names="restic restic restic" ;;
+	rclone)         names="rclone rclone rclone" ;;
 	rsync)          names="rsync rsync rsync" ;;
 	mkfs.xfs)       names="xfsprogs xfsprogs xfsprogs" ;;
 	nbdfuse)        names="libnbd-bin nbdfuse libnbd" ;;
@@ -373,7 +374,7 @@ main() {
 	engine) (need_mirrors) || say "going on without mirrored volumes" ;;
 	test)
 		need_mirrors
-		need redis-server ethtool mkfs.ext4 docker-compose chromium mkfs.xfs mkfs.btrfs qemu-img tcpdump dpkg rpm
+		need redis-server ethtool mkfs.ext4 docker-compose chromium mkfs.xfs mkfs.btrfs qemu-img tcpdump dpkg rpm rclone
 		need_sshd
 		need_fail2ban
 		need_hook_tools

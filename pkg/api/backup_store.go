@@ -20,19 +20,33 @@ type StoreAccess struct {
 	// Password is the nodes' own password of the repository. It does not decrypt the cluster's state in there.
 	Password string `json:"password"`
 	KeyHint  string `json:"keyHint,omitempty"` // restic's ID of the key that Password opens
+	// AppendOnly: the login is not meant to delete snapshots. The node reports BackupProgress.Torn instead.
+	AppendOnly bool `json:"appendOnly,omitempty"`
 }
+
+// WorkerLoginKind is the kind of the records that have a store's second login, for workers.
+const WorkerLoginKind = "workers' store login"
 
 // CreateStoreRequest adds a store of backups. It creates the repository, unless one exists that Key opens.
 type CreateStoreRequest struct {
 	Name string `json:"name"`
 	StoreLocation
 	Key string `json:"key,omitempty"` // empty: a new one is generated
+	// Workers is a second login, which workers get in place of the first. Its Repository is empty if they use the
+	// store's address. An older manager ignores the field: see Uses.
+	Workers *StoreLocation `json:"workers,omitempty"`
 }
 
 // UpdateStoreRequest replaces the fields of a store's location that are set. The repository must stay the same.
 type UpdateStoreRequest struct {
 	Name string `json:"name"`
 	StoreLocation
+	// Workers adds a login for workers, or replaces its fields that are set. See CreateStoreRequest.
+	Workers *StoreLocation `json:"workers,omitempty"`
+	// NoWorkerLogin removes that login, so that workers get the store's own again.
+	NoWorkerLogin bool `json:"noWorkerLogin,omitempty"`
+	// ForgetMissing gives up the recorded backups that have vanished from the repository.
+	ForgetMissing bool `json:"forgetMissing,omitempty"`
 }
 
 // StoreRequest names a store.
@@ -60,4 +74,16 @@ type StoreEntry struct {
 	Backups    int       `json:"backups"`
 	LastState  time.Time `json:"lastState,omitzero"` // the last backup of the cluster's state
 	Problem    string    `json:"problem,omitempty"`
+	// Workers is empty if an older version has answered.
+	Workers WorkerRights `json:"workers,omitempty"`
 }
+
+// WorkerRights says what the login that workers get can do in a store.
+type WorkerRights string
+
+const (
+	WorkersHaveFullLogin WorkerRights = "full login"  // the store has no second login
+	WorkersAppendOnly    WorkerRights = "append-only" // their login has failed to delete a snapshot in the last test
+	WorkersCanDelete     WorkerRights = "can delete"  // it has deleted one
+	WorkersUntested      WorkerRights = "untested"    // that test had no clear result
+)

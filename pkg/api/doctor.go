@@ -95,6 +95,8 @@ type NodeFacts struct {
 	HasStores bool `json:"hasStores,omitempty"`
 	// BackupWarnings are added in the same way. Each names a volume, and what its last backup could not save exactly.
 	BackupWarnings []string `json:"backupWarnings,omitempty"`
+	// StoreWarnings are added in the same way. Each names a store, and what is wrong with its login for workers.
+	StoreWarnings []string `json:"storeWarnings,omitempty"`
 	// Users are added in the same way, if the end of their access is known.
 	Users []AccessFacts `json:"users,omitempty"`
 }

@@ -19,7 +19,8 @@ const (
 	FormatRules   Format = 6 // rules of the network, which an older version would drop
 	FormatMirrors Format = 7 // mirrored volumes, whose tasks an older version would start on any copy
 	FormatLists   Format = 8 // named lists of addresses and the rules that came with them, which an older version would drop
-	NewestFormat         = FormatLists
+	FormatLogins  Format = 9 // a store's login for workers, in whose place an older version would send them the full one
+	NewestFormat         = FormatLogins
 )
 
 // Format returns the lowest format that supports a change.

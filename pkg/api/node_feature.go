@@ -60,6 +60,8 @@ const (
 	FeatureFirewallDefaults NodeFeature = "firewall-defaults"
 	// FeatureRevocation is CertificateState.Compromised and Revocations. An older leader would drop them.
 	FeatureRevocation NodeFeature = "revocation"
+	// FeatureWorkerLogins is a store's second login for workers, and the records of backups that have vanished.
+	FeatureWorkerLogins NodeFeature = "worker-logins"
 	// FeatureEmptyBackups is VolumeBackup.VolumeEmpty and Warning in the records of backups.
 	FeatureEmptyBackups NodeFeature = "empty-backups"
 	// FeatureIsolation: the node obeys the mark in Isolations.
@@ -98,6 +100,7 @@ var featureNames = map[NodeFeature]string{
 	FeaturePathTests:     "the newer tests of paths",
 	FeatureHaltHints:     "a network for the tasks of a shutdown",
 	FeatureRevocation:    "revocation of certificates",
+	FeatureWorkerLogins:  "stores' logins for workers, and records of missing backups",
 	FeatureEmptyBackups:  "records of empty backups",
 
 	FeatureFirewallDefaults: "a way to tell a firewall's rules from its default",

@@ -46,6 +46,7 @@ const (
 	ProblemBackupFailed    ProblemCode = "backup-failed"
 	ProblemBackupOverdue   ProblemCode = "backup-overdue"
 	ProblemBackupEmpty     ProblemCode = "backup-empty"
+	ProblemBackupsMissing  ProblemCode = "backups-missing"
 	ProblemVerifyFailed    ProblemCode = "verify-failed"
 	ProblemStateNotSaved   ProblemCode = "state-not-saved"
 	ProblemNotPruned       ProblemCode = "store-not-pruned"

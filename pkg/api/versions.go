@@ -24,6 +24,7 @@ type addition struct {
 	deploy  func(*DeployRequest) bool
 	setting func(*UpdateClusterRequest) bool
 	removal func(*RemoveNodeRequest) bool
+	store   func(*UpdateStoreRequest) bool // also for a new store
 
 	// differs reports whether a service changes its use, so that the nodes are checked again.
 	// If it is nil, they are checked only when a service begins to use the addition.
@@ -131,6 +132,10 @@ var additions = []addition{
 		stored:  func(c *Change) bool { return c.Cluster.hasNamedProxies() }},
 
 	{name: "`--no-deps`", since: "0.6", feature: FeatureNoDeps, deploy: func(r *DeployRequest) bool { return r.NoDeps }},
+	{name: "a store's login for workers", since: "0.6", feature: FeatureWorkerLogins, format: FormatLogins,
+		store:  func(r *UpdateStoreRequest) bool { return r.Workers != nil },
+		stored: func(c *Change) bool { return c.Record != nil && c.Record.Kind == WorkerLoginKind }},
+	{name: "`--forget-missing`", since: "0.6", feature: FeatureWorkerLogins, store: func(r *UpdateStoreRequest) bool { return r.ForgetMissing }},
 	{name: "`--strict`", since: "0.6", feature: FeatureStrict, deploy: func(r *DeployRequest) bool { return r.Strict }},
 	{name: "`x-orch.client_wait`", since: "0.6", feature: FeatureClientWait, // an older worker lets no connection wait
 		spec: func(s *ServiceSpec) bool { return s.Balance.ClientWait != 0 }},

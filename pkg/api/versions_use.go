@@ -73,6 +73,14 @@ func (r *RemoveNodeRequest) Uses() Uses {
 	return usesIf(nil, func(a *addition) bool { return a.removal != nil && a.removal(r) })
 }
 
+// Uses implements Versioned.
+func (r *UpdateStoreRequest) Uses() Uses {
+	return usesIf(nil, func(a *addition) bool { return a.store != nil && a.store(r) })
+}
+
+// Uses implements Versioned.
+func (r *CreateStoreRequest) Uses() Uses { return (&UpdateStoreRequest{Workers: r.Workers}).Uses() }
+
 // Check returns an error with a line for each use that some of the nodes lack.
 func (uses Uses) Check(nodes []*Node) error {
 	var problems []string

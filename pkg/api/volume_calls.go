@@ -161,6 +161,9 @@ type BackupProgress struct {
 	Progress
 	Backups  []VolumeBackup `json:"backups,omitempty"`
 	Warnings []string       `json:"warnings,omitempty"`
+	// Torn has snapshots that look like backups but are none, and that the node's login cannot delete. The IDs may be
+	// short. Only nodes send the field, also before an error.
+	Torn []string `json:"torn,omitempty"`
 }
 
 // RemoveVolumeRequest deletes a volume that no service uses, or old copies of one that is in use.

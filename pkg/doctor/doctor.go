@@ -182,7 +182,7 @@ func Evaluate(answers *api.Answers[api.NodeFacts]) []Finding {
 	return findings
 }
 
-// backupWarnings reports what the last backups could not save exactly.
+// backupWarnings reports what the last backups could not save exactly, and the logins for workers that can delete backups.
 func backupWarnings(answers *api.Answers[api.NodeFacts]) (findings []Finding) {
 	for _, a := range answers.Nodes {
 		if a.Answer == nil {
@@ -190,6 +190,9 @@ func backupWarnings(answers *api.Answers[api.NodeFacts]) (findings []Finding) {
 		}
 		for _, warning := range a.Answer.BackupWarnings {
 			findings = append(findings, bad(Warn, "do what the warning says; it ends with the next backup", "%s", warning))
+		}
+		for _, warning := range a.Answer.StoreWarnings {
+			findings = append(findings, bad(Warn, "do what the warning says", "%s", warning))
 		}
 	}
 	return findings

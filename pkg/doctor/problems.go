@@ -39,6 +39,7 @@ var sections = map[api.ProblemCode]string{
 
 	api.ProblemBackupFailed: seeBackup, api.ProblemBackupOverdue: seeBackup, api.ProblemVerifyFailed: seeBackup,
 	api.ProblemStateNotSaved: seeBackup, api.ProblemNotPruned: seeBackup, api.ProblemBackupEmpty: seeBackup,
+	api.ProblemBackupsMissing: seeBackup,
 
 	api.ProblemMirrorDown: seeMirror, api.ProblemMirrorSingle: seeMirror, api.ProblemMirrorDiffered: seeMirror,
 	api.ProblemMirrorNoImage: seeMirror, api.ProblemVolumeFilling: seeMirror,

@@ -54,7 +54,7 @@ func TestSectionsOfVolumes(t *testing.T) {
 const stableCodes = `no-leader record-unreadable rehearsal node-down node-behind engine-silent disk-full update-paused no-suitable-node
 tasks-failing tasks-waiting server-exited fails-clients route-broken job-failed job-hangs job-schedule-invalid volume-lost volume-outdated
 volume-filling mirror-down mirror-single mirror-differed
-transfer-stuck backup-failed backup-overdue backup-empty verify-failed state-not-saved store-not-pruned address-unheld address-held-twice
+transfer-stuck backup-failed backup-overdue backup-empty backups-missing verify-failed state-not-saved store-not-pruned address-unheld address-held-twice
 address-conflict address-hook-failed no-entrance rules-ignored notify-failed
 database-shared database-unfenced database-misplaced
 replica-ejected path-broken table-full

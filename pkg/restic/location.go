@@ -32,13 +32,14 @@ const (
 	s3KeyID      = "AWS_ACCESS_KEY_ID"
 	s3Secret     = "AWS_SECRET_ACCESS_KEY"
 	s3Token      = "AWS_SESSION_TOKEN"
+	s3Region     = "AWS_DEFAULT_REGION"
 	restUser     = "RESTIC_REST_USERNAME"
 	restPassword = "RESTIC_REST_PASSWORD"
 )
 
 // variables are the names that a store may set, by backend.
 var variables = map[Backend][]string{
-	S3:   {s3KeyID, s3Secret, s3Token, "AWS_DEFAULT_REGION", "HTTP_PROXY", "HTTPS_PROXY"},
+	S3:   {s3KeyID, s3Secret, s3Token, s3Region, "HTTP_PROXY", "HTTPS_PROXY"},
 	REST: {restUser, restPassword, "HTTP_PROXY", "HTTPS_PROXY"},
 }
 
@@ -53,6 +54,23 @@ func BackendOf(repository string) Backend {
 		}
 	}
 	return ""
+}
+
+// Beside completes a second login to the repository of first. The second one gets the address, the region and the
+// server's public keys that it lacks. It gets no credentials, and no proxy: a proxy's URL may have a password.
+func Beside(first, second api.StoreLocation) api.StoreLocation {
+	second.Repository = cmp.Or(second.Repository, first.Repository)
+	if BackendOf(second.Repository) != BackendOf(first.Repository) {
+		return second
+	}
+	second.KnownHosts = cmp.Or(second.KnownHosts, first.KnownHosts)
+	second.CACert = cmp.Or(second.CACert, first.CACert)
+	if region := first.Env[s3Region]; region != "" {
+		env := map[string]string{s3Region: region}
+		maps.Copy(env, second.Env)
+		second.Env = env
+	}
+	return second
 }
 
 // Validate checks a location without contacting it. Its errors have no secrets.

@@ -28,7 +28,7 @@ func (s *step) remedy(p overview.Problem) {
 		if !s.goes(p, 0) {
 			s.obey(p, commands[1:]...)
 		}
-	case api.ProblemJobHangs, api.ProblemDatabaseUnfenced:
+	case api.ProblemJobHangs, api.ProblemDatabaseUnfenced, api.ProblemBackupsMissing:
 		s.obey(p, commands...)
 	case api.ProblemVerifyFailed:
 		s.fixUsers(p.Name) // their images load the dump

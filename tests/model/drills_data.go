@@ -200,6 +200,15 @@ volumes: {data: {x-orch: {backup: {to: offsite}}}}`
 			d.must("volume store update offsite /mnt/larger")
 		})
 	}},
+	{code: api.ProblemBackupsMissing, name: "bring the files back", run: func(d drilling) {
+		lost := d.loseBackup()
+		d.follow("old versions", func(overview.Problem) { d.repositoryOf("offsite").snapshots[lost.ID] = lost })
+		d.mustSay(d.must("volume backups bank_data"), lost.ID[:12])
+	}},
+	{code: api.ProblemBackupsMissing, name: "give them up", run: func(d drilling) {
+		d.loseBackup()
+		d.followCommand("--forget-missing")
+	}},
 	{code: api.ProblemNotPruned, name: "make room", run: func(d drilling) {
 		d.fillStore(backupPolicy{to: "offsite", every: "10s", keep: "20s"})
 		d.follow("fix the cause", func(overview.Problem) { d.repositoryOf("offsite").full = false })
@@ -325,6 +334,19 @@ func (d drilling) fillStore(policy backupPolicy) {
 	d.sleep(d.ctx, 30*time.Second)
 	d.repositoryOf("offsite").full = true
 	d.must("service create --name web app:1")
+}
+
+// loseBackup deletes a backup in the store's files, as an intruder would. The policy's short keep makes the leader look soon.
+func (d drilling) loseBackup() *snapshot {
+	d.openBank(backupPolicy{to: "offsite", every: "2m", keep: "4m"})
+	d.must("volume backup bank_data")
+	d.must("volume restore bank_data") // the last backup before a restore never expires
+	last := d.data.promises.backups[len(d.data.promises.backups)-1]
+	last.void = true
+	repo := d.repositoryOf("offsite")
+	lost := repo.snapshots[last.ID]
+	delete(repo.snapshots, last.ID)
+	return lost
 }
 
 // loseMirror switches the machines of both copies off, and lets n1 take the bank.

@@ -1,5 +1,5 @@
 // Package stores runs servers for the stores of backups until a test ends: S3 in the test's process, and the
-// distribution's sshd for SFTP. A test can stop them, make them hang or slow them down.
+// distribution's sshd for SFTP and rclone for REST. A test can stop them, make them hang or slow them down.
 //
 // For the nodes of a lab, start a server with Place{Addr: lab.ClientAddr, In: theLab.InClient}.
 package stores

@@ -9,6 +9,7 @@
 //	transfer.go   runs a transfer; holds.go keeps tasks away meanwhile, and stage.go fills scratch volumes
 //	problems.go   tells users what is broken, and how to go on; metrics.go tells Prometheus
 //	stores.go     the repositories; state.go saves the cluster's state there, and prune.go deletes old backups
+//	missing.go    backups that have vanished from their store; stores_workers.go has the login that cannot delete them
 //	expire.go     an admin's deletion of backups
 package backups
 

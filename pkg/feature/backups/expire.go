@@ -163,6 +163,9 @@ func (c *catalog) failingStores(backups []*api.VolumeBackup) (warnings []string)
 		if failure := cmp.Or(st.Prune.Error, st.State.Error); failure != "" && slices.ContainsFunc(backups, has) {
 			warnings = append(warnings, "the data of the backups may stay until this is fixed: "+failure)
 		}
+		if hasMissing(c.snap, st.Access.Name) && slices.ContainsFunc(backups, has) {
+			warnings = append(warnings, "the data of the backups stays while store "+st.Access.Name+" misses other backups: see `orch doctor`")
+		}
 	}
 	return warnings
 }

@@ -3,6 +3,7 @@ package backups
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"strings"
@@ -14,13 +15,8 @@ import (
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
-const (
-	// A store is pruned each pruneEvery, or as often as its shortest Keep says.
-	pruneEvery = 6 * time.Hour
-	// A store keeps the newest keptStates of the cluster's state, and the last one of each day for keptStateTime.
-	keptStates    = 10
-	keptStateTime = 30 * 24 * time.Hour
-)
+// A store is pruned each pruneEvery, or as often as its shortest Keep says.
+const pruneEvery = 6 * time.Hour
 
 // pruneInterval returns how often a store is pruned.
 func (st *store) pruneInterval(snap *api.Snapshot) time.Duration {
@@ -45,6 +41,9 @@ func (st *store) pruneDue(snap *api.Snapshot, now time.Time) bool {
 	if st.Prune.Failures > 0 {
 		return st.Prune.mayRetry(now)
 	}
+	if hasMissing(snap, st.Access.Name) {
+		return now.Sub(st.lastPruned()).Abs() >= min(missingRecheck, st.pruneInterval(snap))
+	}
 	return len(st.Discarded) > 0 || now.Sub(st.lastPruned()).Abs() >= st.pruneInterval(snap)
 }
 
@@ -57,16 +56,19 @@ type retention struct {
 	limits    map[string]time.Time
 	keeps     map[string]time.Duration // of the policies behind these limits, by volume
 	discarded map[string]time.Time
+	states    *savedStates
 	now       time.Time
 }
 
 func newRetention(snap *api.Snapshot, st *store, now time.Time) (*retention, error) {
 	r := &retention{cluster: snap.Cluster.ID, goes: map[string]bool{}, limits: map[string]time.Time{}, discarded: st.Discarded, now: now}
 	r.keeps = map[string]time.Duration{}
+	states, errStates := stateRecords.Get(snap, st.Access.Name)
 	all, err := volume.Backups(snap)
-	if err != nil {
+	if err := cmp.Or(errStates, err); err != nil {
 		return nil, err
 	}
+	r.states = cmp.Or(states, &savedStates{})
 	c := newCatalog(snap)
 	for name, backups := range all {
 		lastWithFiles := c.lastWithFiles(name)
@@ -121,36 +123,32 @@ func (r *retention) expired() (ids []string) {
 	return ids
 }
 
-// garbage returns the IDs of the snapshots to forget; found is sorted oldest first. A snapshot without a record stays
-// as long as a backup would: after a restore of the cluster it may be the newest backup.
+// garbage returns the IDs of the snapshots to forget. Only the records decide: a worker can write snapshots with any
+// tags and times, so no snapshot makes another one go. A snapshot without a record stays as long as a backup would:
+// after a restore of the cluster it may be the newest backup.
 func (r *retention) garbage(found []restic.Snapshot) (ids []string) {
-	recorded := map[string]bool{}
+	recorded := map[string]*api.VolumeBackup{}
 	for _, b := range r.backups {
-		recorded[b.ID] = true
+		recorded[b.ID] = b
 	}
-	var states []restic.Snapshot
 	for _, sn := range found {
-		switch t := sn.Tags; {
-		case t.Cluster != r.cluster:
-		case recorded[sn.ID]:
-			if r.goes[sn.ID] {
-				ids = append(ids, sn.ID)
-			}
-		case t.State:
-			states = append(states, sn)
-		case t.Draft, isBackup(sn) && r.unrecordedGoes(sn):
-			ids = append(ids, sn.ID)
-		}
-	}
-	for i, sn := range states[:max(0, len(states)-keptStates)] {
-		// Two clusters with one ID differ in their epochs, and neither may delete the other's last state.
-		next := slices.IndexFunc(states[i+1:], func(o restic.Snapshot) bool { return o.Tags.Epoch == sn.Tags.Epoch })
-		lastOfDay := next < 0 || !sn.Time.Truncate(24*time.Hour).Equal(states[i+1+next].Time.Truncate(24*time.Hour))
-		if !lastOfDay || r.now.Sub(sn.Time) > keptStateTime {
+		if sn.Tags.Cluster == r.cluster && r.isGarbage(sn, recorded[sn.ID]) {
 			ids = append(ids, sn.ID)
 		}
 	}
 	return ids
+}
+
+// isGarbage judges one of the cluster's snapshots, whose record may be nil. A worker has named the ID in that record,
+// so the record counts only for a snapshot of its own volume.
+func (r *retention) isGarbage(sn restic.Snapshot, record *api.VolumeBackup) bool {
+	switch {
+	case sn.Tags.State:
+		return r.states.goes(sn, r.now)
+	case record != nil:
+		return r.goes[sn.ID] && record.Volume == sn.Tags.Volume
+	}
+	return sn.Tags.Draft || (isBackup(sn) && r.unrecordedGoes(sn))
 }
 
 // unrecordedGoes reports whether a backup without a record has expired, or was deleted. The keep in its tags counts
@@ -174,13 +172,30 @@ func (s *server) prune(ctx context.Context, st *store) {
 		order.ID += "/" + s.newID()
 		failure = s.worker.Run(ctx, order, func(ctx context.Context) error { return s.forgetGarbage(ctx, st) })
 	}
-	s.noteOutcome(ctx, st, "delete expired backups", failure, func(next *store) {
-		next.Prune = next.Prune.after(s.Timestamp(), failure)
-		all, _ := volume.Backups(s.Replica.Snapshot())
-		maps.DeleteFunc(next.Discarded, func(name string, at time.Time) bool {
-			waits := func(b *api.VolumeBackup) bool { return b.Discarded && b.Store == st.Access.Name }
-			return failure == nil && at.Equal(st.Discarded[name]) && !slices.ContainsFunc(all[name], waits)
+	isHeld := errors.Is(failure, errHeld)
+	if isHeld {
+		failure = nil // the missing backups are a problem of their own
+	}
+	s.noteOutcome(ctx, st, "delete expired backups", failure, func(snap *api.Snapshot) ([]api.Change, error) {
+		return planStoreEdit(snap, st, func(next *store) {
+			next.Prune = next.Prune.after(s.Timestamp(), failure)
+			if failure == nil && !isHeld {
+				next.dropDiscarded(snap, st.Discarded)
+			}
 		})
+	})
+}
+
+// errHeld ends the pruning of a store with missing backups. Pruning would delete their data, which may still be there,
+// and the expired backups that can stand in for them.
+var errHeld = errors.New("backups are missing, so nothing is deleted")
+
+// dropDiscarded removes the entries of Discarded that a pruning has dealt with. It has begun with the entries done.
+func (st *store) dropDiscarded(snap *api.Snapshot, done map[string]time.Time) {
+	all, _ := volume.Backups(snap)
+	waits := func(b *api.VolumeBackup) bool { return b.Discarded && b.Store == st.Access.Name }
+	maps.DeleteFunc(st.Discarded, func(name string, at time.Time) bool {
+		return at.Equal(done[name]) && !slices.ContainsFunc(all[name], waits)
 	})
 }
 
@@ -212,6 +227,11 @@ func (s *server) forgetGarbage(ctx context.Context, st *store) error {
 	if err != nil {
 		return err
 	}
+	if anyMissing, err := s.noteMissing(ctx, st, listed, found); err != nil {
+		return err
+	} else if anyMissing {
+		return errHeld
+	}
 	r, err := newRetention(s.Replica.Snapshot(), st, s.Now())
 	if err != nil {
 		return err
@@ -223,7 +243,7 @@ func (s *server) forgetGarbage(ctx context.Context, st *store) error {
 	if err := repo.Forget(ctx, ids...); err != nil {
 		return err
 	}
-	gone := r.gone(listed, found)
+	gone := r.expired()
 	errRecords := s.deleteRecords(ctx, gone)               // after a change of leader, the next pruning deletes them
 	if len(ids)+len(gone) == 0 && st.Prune.Failures == 0 { // a failed attempt may have left data without snapshots
 		return nil
@@ -237,18 +257,6 @@ func (r *retention) checkRules(snap *api.Snapshot) error {
 	return volume.Check(snap, slices.Concat(deletions...), volume.NoConsent)
 }
 
-// gone returns the IDs of the records to delete once the garbage is forgotten. Among them are the backups of listed
-// that the store does not have any more.
-func (r *retention) gone(listed *api.Snapshot, found []restic.Snapshot) (ids []string) {
-	exists := idsOf(found)
-	for _, b := range r.backups {
-		if r.goes[b.ID] || !exists[b.ID] && backupRecords.Encoded(listed)[b.ID] != nil {
-			ids = append(ids, b.ID)
-		}
-	}
-	return ids
-}
-
 func idsOf(snapshots []restic.Snapshot) map[string]bool {
 	ids := map[string]bool{}
 	for _, sn := range snapshots {
@@ -259,11 +267,14 @@ func idsOf(snapshots []restic.Snapshot) map[string]bool {
 
 // deleteRecords deletes the records of backups whose snapshots are gone.
 func (s *server) deleteRecords(ctx context.Context, ids []string) error {
-	return commitInBatches(volume.WithConsent(ctx), s, ids, func(snap *api.Snapshot, some []string) ([]api.Change, error) {
-		changes, err := planStaleStatuses(snap, func(b *api.VolumeBackup) bool { return slices.Contains(some, b.ID) })
-		for _, id := range some {
-			changes = append(changes, backupRecords.Delete(snap, id)...)
-		}
-		return changes, err
-	})
+	return commitInBatches(volume.WithConsent(ctx), s, ids, planUnlist)
+}
+
+// planUnlist deletes the records of backups, and the statuses that name them.
+func planUnlist(snap *api.Snapshot, ids []string) ([]api.Change, error) {
+	changes, err := planStaleStatuses(snap, func(b *api.VolumeBackup) bool { return slices.Contains(ids, b.ID) })
+	for _, id := range ids {
+		changes = append(changes, backupRecords.Delete(snap, id)...)
+	}
+	return changes, err
 }

@@ -130,27 +130,68 @@ func TestWhichSnapshotsAreForgotten(t *testing.T) {
 	}
 }
 
-func TestWhichStatesAreForgotten(t *testing.T) {
-	var found []restic.Snapshot
-	add := func(id, cluster string, age time.Duration) {
-		found = append(found, restic.Snapshot{ID: id, Time: noon.Add(-age), Tags: restic.Tags{State: true, Cluster: cluster}})
-	}
-	add("another cluster's", "other", 40*day)
-	add("too old", "c", 31*day)
-	add("early on its day", "c", 29*day+time.Hour)
-	add("last of its day", "c", 29*day)
-	add("of another epoch", "c", 2*time.Hour)
-	found[len(found)-1].Tags.Epoch = 7
-	add("eleventh", "c", time.Hour)
+// savedInTurn has the states that a leader saves, and the snapshots of their store.
+type savedInTurn struct {
+	savedStates
+	found []restic.Snapshot
+	last  time.Time
+}
+
+func (s *savedInTurn) write(id string, age time.Duration, tags restic.Tags) {
+	s.found = append(s.found, restic.Snapshot{ID: id, Time: noon.Add(-age), Tags: tags})
+}
+
+func (s *savedInTurn) saveUnrecorded(id string, age time.Duration) {
+	s.write(id, age, restic.Tags{State: true, Cluster: "c"})
+	s.last = noon.Add(-age)
+}
+
+func (s *savedInTurn) save(id string, age time.Duration) {
+	s.add(savedState{ID: id, At: noon.Add(-age)}, s.last)
+	s.saveUnrecorded(id, age)
+}
+
+func (s *savedInTurn) saveNewest() {
 	for i := range keptStates {
-		add(fmt.Sprint(i), "c", time.Duration(keptStates-i)*time.Minute)
+		s.save(fmt.Sprint(i), time.Duration(keptStates-i)*time.Minute)
 	}
-	r := &retention{cluster: "c", now: noon}
-	if diff := cmp.Diff([]string{"too old", "early on its day", "eleventh"}, r.garbage(found)); diff != "" {
+}
+
+func (s *savedInTurn) garbage(now time.Time) []string {
+	return (&retention{cluster: "c", states: &s.savedStates, now: now}).garbage(s.found)
+}
+
+func TestWhichStatesAreForgotten(t *testing.T) {
+	var s savedInTurn
+	s.write("another cluster's", 40*day, restic.Tags{State: true, Cluster: "other"})
+	s.save("too old", 31*day)
+	s.save("early on its day", 29*day+time.Hour)
+	s.save("last of its day", 29*day)
+	s.write("of another epoch", 2*time.Hour, restic.Tags{State: true, Cluster: "c", Epoch: 7})
+	s.save("eleventh", time.Hour)
+	s.saveNewest()
+	if diff := cmp.Diff([]string{"too old", "early on its day", "eleventh"}, s.garbage(noon)); diff != "" {
 		t.Errorf("forgotten (-want +got):\n%s", diff)
 	}
-	if r.now = noon.Add(365 * day); len(r.garbage(found)) != len(found)-1-keptStates {
-		t.Errorf("a year later it forgets %v", r.garbage(found))
+	s.save("a year later", -365*day)
+	if got := s.garbage(noon.Add(365 * day)); len(got) != len(s.found)-1-keptStates {
+		t.Errorf("a year later it forgets %v", got)
+	}
+}
+
+// A leader of version 0.5 records no states, before an upgrade or between two newer leaders.
+func TestStatesOfAnOlderLeaderStayForTheirTime(t *testing.T) {
+	var s savedInTurn
+	s.saveUnrecorded("too old", 31*day)
+	s.saveUnrecorded("before the upgrade", 9*day)
+	s.save("first", 8*day)
+	s.saveUnrecorded("in between", 5*day)
+	if got := s.garbage(noon); len(got) > 0 {
+		t.Errorf("with one record, it forgets %v", got)
+	}
+	s.saveNewest()
+	if diff := cmp.Diff([]string{"too old"}, s.garbage(noon)); diff != "" {
+		t.Errorf("forgotten (-want +got):\n%s", diff)
 	}
 }
 

@@ -40,7 +40,11 @@ func (s *server) stage(ctx context.Context, st staging, report func(*api.Progres
 		return err
 	}
 	defer release()
-	req := &api.StageRequest{Scratch: st.scratch, Store: from.Access, Backup: *st.backup, Compare: st.compare}
+	access, err := from.accessFor(s.Replica.Snapshot(), st.node)
+	if err != nil {
+		return err
+	}
+	req := &api.StageRequest{Scratch: st.scratch, Store: access, Backup: *st.backup, Compare: st.compare}
 	if st.backup.Dump == "" {
 		return runOrder(ctx, s, st.node, st.order, api.CallStageBackup, req, report)
 	}

@@ -57,7 +57,7 @@ func essenceOf(snap *api.Snapshot) essence {
 	access := map[string]api.StoreAccess{}
 	for key, r := range snap.Records {
 		switch r.Kind {
-		case statusRecords.Name, transferRecords.Name, api.BlockKind, volume.StatusRecords.Name, volume.HealthRecords.Name,
+		case statusRecords.Name, stateRecords.Name, transferRecords.Name, api.BlockKind, volume.StatusRecords.Name, volume.HealthRecords.Name,
 			"mirror failover", "mirror held open", "mirror wait", "mirror shutdown", "mirror image fault", "notification timers", "calls":
 		case api.Mirrors.Name: // after a restore, the copies themselves say which is the newest
 			if m, err := api.Mirrors.Get(snap, r.ID); err == nil {
@@ -139,49 +139,54 @@ func (s *server) tendStores(ctx context.Context) {
 // saveState backs up the cluster's state to a store, and records the outcome.
 func (s *server) saveState(ctx context.Context, st *store) {
 	at := s.Timestamp() // a saved state has everything up to this time
-	failure := s.writeState(ctx, st)
+	saved, failure := s.writeState(ctx, st)
 	if failure != nil {
 		at = s.Timestamp()
 	}
-	s.noteOutcome(ctx, st, "back up the cluster's state", failure, func(next *store) {
-		next.State = next.State.after(at, failure)
+	s.noteOutcome(ctx, st, "back up the cluster's state", failure, func(snap *api.Snapshot) ([]api.Change, error) {
+		changes, err := planStoreEdit(snap, st, func(next *store) { next.State = next.State.after(at, failure) })
+		if err != nil || failure != nil {
+			return changes, err
+		}
+		recorded, err := planSavedState(snap, st.Access.Name, saved)
+		return append(changes, recorded...), err
 	})
 }
 
-// noteOutcome logs the failure of work on a store, and edits the store's record. Work that ended with the term has
+// noteOutcome logs the failure of work on a store, and commits its outcome. Work that ended with the term has
 // no outcome.
-func (s *server) noteOutcome(ctx context.Context, st *store, work string, failure error, edit func(*store)) {
+func (s *server) noteOutcome(ctx context.Context, st *store, work string, failure error, plan func(*api.Snapshot) ([]api.Change, error)) {
 	if ctx.Err() != nil {
 		return
 	}
 	if failure != nil {
 		s.Log.Warn("cannot "+work, "store", st.Access.Name, "err", failure)
 	}
-	_, err := s.Replica.CommitPlan(ctx, func(snap *api.Snapshot) ([]api.Change, error) { return planStoreEdit(snap, st, edit) })
+	_, err := s.Replica.CommitPlan(ctx, plan)
 	if err != nil && api.CodeOf(err) != api.CodeNotFound {
 		s.Log.Warn("cannot record the attempt to "+work, "store", st.Access.Name, "err", err)
 	}
 }
 
-func (s *server) writeState(ctx context.Context, st *store) error {
+func (s *server) writeState(ctx context.Context, st *store) (none savedState, _ error) {
 	release, err := s.locks.share(ctx, st.Access.Name)
 	if err != nil {
-		return err
+		return none, err
 	}
 	defer release()
 	key, err := stateKey(st.Key)
 	if err != nil {
-		return err
+		return none, err
 	}
 	repo, err := s.cfg.Open(st.owner(), 0) // so that a key that would not open the repository after a disaster fails now
 	if err != nil {
-		return err
+		return none, err
 	}
 	defer repo.Close()
 	snap := s.Replica.Snapshot()
 	save, err := s.Replica.Save()
 	if err != nil {
-		return err
+		return none, err
 	}
 	head := backup.Header{Cluster: snap.Cluster.ID, Index: snap.Index, Made: s.Timestamp()}
 	if self := snap.Nodes[s.Node]; self != nil {
@@ -189,14 +194,14 @@ func (s *server) writeState(ctx context.Context, st *store) error {
 	}
 	var content bytes.Buffer
 	if err := backup.Write(&content, head, key, s.Rand, save); err != nil {
-		return err
+		return none, err
 	}
-	_, err = repo.BackupStream(ctx, stateFile, &content, restic.Backup{
+	saved, err := repo.BackupStream(ctx, stateFile, &content, restic.Backup{
 		Tags: restic.Tags{State: true, Cluster: head.Cluster, Epoch: snap.Cluster.Epoch}, Host: s.cfg.Hostname, Time: head.Made,
 	})
 	if isWrongKey(err) {
-		return fmt.Errorf("the store's key does not open the repository any more. If its password was changed, give orch the new one: "+
+		return none, fmt.Errorf("the store's key does not open the repository any more. If its password was changed, give orch the new one: "+
 			"`orch volume store create %s %s --key-file FILE`. Keep the old key for the states that were saved before", st.Access.Name, st.Access.Repository)
 	}
-	return err
+	return savedState{ID: saved.ID, At: head.Made, Epoch: snap.Cluster.Epoch}, err
 }

@@ -90,6 +90,7 @@ func (f *Fetched) planListing(snap *api.Snapshot, st *store, found listing) (cha
 	}
 	exists := idsOf(found.snapshots)
 	changes, errGone := planForget(snap, func(b *api.VolumeBackup) bool { return b.Store == name && !exists[b.ID] })
+	f.warnOfMissing(snap, st, found.snapshots)
 	own := slices.DeleteFunc(slices.Clone(found.snapshots), func(sn restic.Snapshot) bool { return sn.Tags.Cluster != snap.Cluster.ID })
 	newer, err := unknownBackups(snap, f.saved, st, own)
 	if err := errors.Join(errGone, err); err != nil || len(newer) == 0 {
@@ -103,6 +104,24 @@ func (f *Fetched) planListing(snap *api.Snapshot, st *store, found listing) (cha
 	f.warn("%s. `orch volume restore` takes the newest; with `--at %s` it takes the data of the state's time", what, utc(f.saved))
 	put, err := planBackups(snap, newer)
 	return append(changes, put...), err
+}
+
+// warnOfMissing warns of the state's backups that a store has lost, and that cannot have expired since the state was saved.
+func (f *Fetched) warnOfMissing(snap *api.Snapshot, st *store, found []restic.Snapshot) {
+	exists, records, lastUse := idsOf(found), volume.Read(snap), f.saved
+	for _, sn := range found {
+		if sn.Tags.Cluster == snap.Cluster.ID && sn.Time.After(lastUse) {
+			lastUse = sn.Time
+		}
+	}
+	missing, _ := backupsOf(snap, func(b *api.VolumeBackup) bool { // the caller reports the error
+		wasToStay := !b.Discarded && lastUse.Sub(b.At) <= records.Get(b.Volume).Keep(b)
+		return wasToStay && b.Store == st.Access.Name && !exists[b.ID]
+	})
+	if len(missing) > 0 {
+		f.warn("store %s has lost %s, which the saved state lists and which had not expired. Unless an admin has deleted them, "+
+			"find out who else has the store's login", st.Access.Name, summarize(missing))
+	}
 }
 
 func (f *Fetched) warn(format string, args ...any) {

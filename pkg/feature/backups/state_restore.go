@@ -42,24 +42,17 @@ func FetchState(ctx context.Context, cfg Config, req *api.RestoreFromStoreReques
 	if f.snapshots, err = repo.Snapshots(ctx); err != nil {
 		return nil, err
 	}
-	state, warning, err := chooseState(f.snapshots, req)
-	if err != nil {
-		return nil, err
-	}
-	if warning != "" {
-		f.warn("%s", warning)
-	}
-	var content bytes.Buffer
-	if err := repo.Dump(ctx, state.ID, stateFile, &content); err != nil {
-		return nil, err
-	}
 	key, err := stateKey(password)
 	if err != nil {
 		return nil, err
 	}
-	head, err := backup.Read(&content, key, rand, restore)
+	content, err := f.findState(ctx, stateReader{repo, key, rand}, req)
 	if err != nil {
-		return nil, fmt.Errorf("the key opens the repository, but not the state of %s: give the key from `orch volume store create`, or choose an earlier state with --at (%w)", utc(state.Time), err)
+		return nil, err
+	}
+	head, err := backup.Read(bytes.NewReader(content), key, rand, restore)
+	if err != nil {
+		return nil, err
 	}
 	f.saved = head.Made
 	return f, nil
@@ -86,6 +79,10 @@ func (f *Fetched) PlanAdopt(snap *api.Snapshot) ([]api.Change, error) {
 	st, err := f.storeIn(snap)
 	if err != nil {
 		return nil, err
+	}
+	if login, _ := workerLogins.Get(snap, st.Access.Name); login != nil && f.location.Repository != st.Access.Repository {
+		f.warn("store %[1]s has another address than before. Run `orch volume store update %[1]s --test`, "+
+			"which tests whether the login for workers leads to the same repository", st.Access.Name)
 	}
 	st.Access.StoreLocation, st.State, st.Prune = f.location, attempts{Succeeded: f.saved}, attempts{Succeeded: st.Prune.Succeeded}
 	return storeRecords.Put(snap, st.Access.Name, st)

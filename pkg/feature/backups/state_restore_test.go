@@ -60,7 +60,7 @@ func TestStateFromAFileAgreesWithItsStore(t *testing.T) {
 		{nil, []string{"expired", "kept"}, "store offsite cannot be read"},
 	} {
 		c := newCluster(t, oneDatabase)
-		c.record("expired", 2*day, nil)
+		c.record("expired", 20*day, nil)
 		c.record("kept", day, nil)
 		f := FromFile(c.now)
 		changes, err := f.Reconcile(t.Context(), Config{RunDir: t.TempDir()}, c.snap())

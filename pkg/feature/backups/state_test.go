@@ -101,7 +101,7 @@ func TestWhichStateIsRestored(t *testing.T) {
 
 func TestRestoredStateAdoptsItsStore(t *testing.T) {
 	c := newCluster(t, shop)
-	c.record("expired since", day, func(b *api.VolumeBackup) { b.Volume = "shop_files" })
+	c.record("deleted since", day, func(b *api.VolumeBackup) { b.Volume = "shop_files" })
 	c.record("kept", day, nil)
 	c.record("of a node", day, func(b *api.VolumeBackup) { b.Slot = 0 })
 	f := &Fetched{location: api.StoreLocation{Repository: "/moved"}, saved: c.now, snapshots: []restic.Snapshot{
@@ -116,6 +116,8 @@ func TestRestoredStateAdoptsItsStore(t *testing.T) {
 	want := &api.RestoredCluster{
 		Saved: c.now, Lost: []api.LostNode{{Hostname: "n1"}}, Volumes: []string{"shop_data"}, Unsaved: []string{"shop_files"}, Images: map[string][]string{},
 		Warnings: []string{
+			"store offsite has lost 1 backup of shop_files (the newest from 2026-01-01 03:00:00 UTC), which the saved state lists and which had not expired. " +
+				"Unless an admin has deleted them, find out who else has the store's login",
 			"store offsite has backups that the saved state did not list (1, the newest from 2026-01-02T03:00:00Z). " +
 				"`orch volume restore` takes the newest; with `--at 2026-01-02T03:00:00Z` it takes the data of the state's time",
 			"each node has its own volume shop_data, which starts empty on a new machine: " +

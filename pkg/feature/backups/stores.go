@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -15,7 +14,6 @@ import (
 	"github.com/orch-dev/orch/pkg/feature/backups/work"
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/restic"
-	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
@@ -48,7 +46,7 @@ func (s *server) listStores(context.Context, *api.Empty) (*api.StoreList, error)
 	list := &api.StoreList{Stores: []api.StoreEntry{}}
 	for _, name := range api.SortedKeys(stores) {
 		st := stores[name]
-		entry := api.StoreEntry{Name: name, Repository: st.Access.Repository, Backups: counts[name], LastState: st.State.Succeeded}
+		entry := api.StoreEntry{Name: name, Repository: st.Access.Repository, Backups: counts[name], LastState: st.State.Succeeded, Workers: st.workerRights(snap)}
 		if problems := st.problems(snap, s.Now()); len(problems) > 0 {
 			entry.Problem = problems[0].Why
 		}
@@ -76,34 +74,88 @@ func (s *server) updateStore(ctx context.Context, req *api.UpdateStoreRequest) (
 	if err != nil {
 		return nil, err
 	}
-	access := st.Access
-	access.StoreLocation = relocated(access.StoreLocation, req.StoreLocation)
-	repo, err := s.cfg.Open(access, 0)
+	next := *st
+	next.Access.StoreLocation = relocated(st.Access.StoreLocation, req.StoreLocation)
+	repo, err := s.openSame(ctx, &next)
 	if err != nil {
-		return nil, storeError(err)
+		return nil, err
 	}
 	defer repo.Close()
-	id, err := repo.ID(ctx)
-	if isWrongKey(err) || err == nil && id != st.RepositoryID {
-		return nil, api.Errorf(api.CodeConflict, "%s is another repository than store %s has: add it with `orch volume store create`", access.Repository, req.Name)
+	login, warnings, err := s.updatedWorkerLogin(ctx, st, next.Access, req)
+	if err != nil {
+		return nil, err
 	}
+	compared := s.Replica.Snapshot()
+	lacking, err := s.lackingIn(ctx, repo, st, next.Access)
+	if err != nil {
+		return nil, err
+	}
+	_, err = s.Replica.CommitPlan(ctx, func(snap *api.Snapshot) ([]api.Change, error) {
+		access, errAccess := planAccess(compared, snap, st, next.Access)
+		workers, err := planWorkerLogin(snap, req.Name, login)
+		return append(access, workers...), cmp.Or(errAccess, err)
+	})
+	if err != nil {
+		return nil, err
+	}
+	s.Log.Info("store updated", "store", req.Name, "location", next.Access.Repository)
+	res := &api.StoreResponse{Existed: true, Warnings: append(warnings, s.checkOnNodes(ctx, &next)...)}
+	if len(lacking) > 0 {
+		res.Warnings = append(res.Warnings, fmt.Sprintf("%s lacks %d of the store's backups, which are no longer listed", next.Access.Repository, len(lacking)))
+	}
+	if err := s.deleteRecords(ctx, lacking); err != nil || !req.ForgetMissing {
+		return res, err
+	}
+	return res, s.forgetMissing(ctx, repo, req.Name)
+}
+
+// openSame opens a store, and refuses another repository than the recorded one. The caller closes the repository.
+func (s *server) openSame(ctx context.Context, st *store) (work.Repository, error) {
+	repo, err := s.cfg.Open(st.Access, 0)
 	if err != nil {
 		return nil, storeError(err)
 	}
-	compared := s.Replica.Snapshot()
-	lacking, err := s.lackingIn(ctx, repo, st, access)
+	id, err := repo.ID(ctx)
+	if isWrongKey(err) || (err == nil && id != st.RepositoryID) {
+		err = api.Errorf(api.CodeConflict, "%s is another repository than store %s has: add it with `orch volume store create`", st.Access.Repository, st.Access.Name)
+	}
 	if err != nil {
-		return nil, err
+		repo.Close()
+		return nil, storeError(err)
 	}
-	if _, err := s.Replica.CommitPlan(ctx, func(snap *api.Snapshot) ([]api.Change, error) { return planAccess(compared, snap, st, access) }); err != nil {
-		return nil, err
+	return repo, nil
+}
+
+// updatedWorkerLogin returns the tested login for workers that a store has after an update, or nil. A failed test
+// is only a warning if the update leaves that login and the store's address alone.
+func (s *server) updatedWorkerLogin(ctx context.Context, st *store, next api.StoreAccess, req *api.UpdateStoreRequest) (_ *workerLogin, warnings []string, _ error) {
+	if req.NoWorkerLogin && req.Workers != nil {
+		return nil, nil, api.Errorf(api.CodeInvalid, "give either --no-worker-login, or a login for workers")
 	}
-	s.Log.Info("store updated", "store", req.Name, "location", access.Repository)
-	res := &api.StoreResponse{Existed: true, Warnings: s.checkOnNodes(ctx, access)}
-	if len(lacking) > 0 {
-		res.Warnings = append(res.Warnings, fmt.Sprintf("%s lacks %d of the store's backups, which are no longer listed", access.Repository, len(lacking)))
+	if req.NoWorkerLogin {
+		return nil, nil, nil
 	}
-	return res, s.deleteRecords(ctx, lacking)
+	snap := s.Replica.Snapshot()
+	login, err := nextWorkerLogin(snap, next, req.Workers)
+	if login == nil {
+		return nil, nil, err
+	}
+	if snap.IsRehearsal() { // the test writes, and a rehearsal must not
+		login.Rights = api.WorkersUntested
+		return login, nil, nil
+	}
+	formatWarnings := workerFormatWarnings(snap, next.Name, login)
+	err = s.testWorkerLogin(ctx, next, login)
+	if err != nil && req.Workers == nil && next.Repository == st.Access.Repository {
+		return login, []string{err.Error()}, nil
+	}
+	return login, formatWarnings, err
+}
+
+// workerFormatWarnings warns if a login for workers ends the way back to older versions.
+func workerFormatWarnings(snap *api.Snapshot, store string, login *workerLogin) []string {
+	changes, _ := planWorkerLogin(snap, store, login) // the commit reports the error
+	return feature.FormatWarnings(snap, changes...)
 }
 
 // planAccess gives a store its next access. A new address must have been compared with all backups of the store.
@@ -158,36 +210,6 @@ func relocated(old, changes api.StoreLocation) api.StoreLocation {
 		Repository: address, Env: env,
 		SSHKey: cmp.Or(changes.SSHKey, old.SSHKey), KnownHosts: cmp.Or(changes.KnownHosts, old.KnownHosts), CACert: cmp.Or(changes.CACert, old.CACert),
 	}
-}
-
-// storeCheckTime is more than restic's patience, so that a node can say why it fails.
-const storeCheckTime = 2 * restic.DefaultPatience
-
-// checkOnNodes has every ready node open a store, and returns warnings.
-func (s *server) checkOnNodes(ctx context.Context, access api.StoreAccess) []string {
-	ctx, cancel := context.WithTimeout(ctx, storeCheckTime)
-	defer cancel()
-	nodes := find.ReadyNodes(s.Replica.Snapshot(), find.AnyNode)
-	warnings := make([]string, len(nodes))
-	var asked sync.WaitGroup
-	for i, n := range nodes {
-		asked.Go(func() {
-			err := api.NeedUpgrade([]*api.Node{n}, api.FeatureBackups)
-			if err == nil {
-				_, err = rpc.Do(ctx, s.Peers.Node(n), api.CallCheckStore, &access)
-			}
-			if err != nil {
-				warnings[i] = fmt.Sprintf("node %s cannot back up or restore with this store: %v", n.Hostname, err)
-			}
-		})
-	}
-	asked.Wait()
-	warnings = slices.DeleteFunc(warnings, func(w string) bool { return w == "" })
-	if restic.BackendOf(access.Repository) == restic.Directory && (len(warnings) > 0 || len(nodes) < 2) {
-		warnings = append(warnings, fmt.Sprintf("if %s is on a disk of %s, the backups are lost with that machine: "+
-			"mount a network file system there on every node, or use S3 or SFTP", access.Repository, s.cfg.Hostname))
-	}
-	return warnings
 }
 
 // removeStore forgets a store and its backups. The store goes with the last batch, so that a repeated call continues.
@@ -251,7 +273,15 @@ func planStoreRemoval(snap *api.Snapshot, name string, gone bool) ([]api.Change,
 		return nil, api.Errorf(api.CodeConflict, "service %s backs up volume %s to store %s: change x-orch.backup of the volume and deploy, then remove the store", svc.Spec.Name, p.Volume, name)
 	}
 	changes, err := planForget(snap, func(b *api.VolumeBackup) bool { return b.Store == name })
-	return append(changes, storeRecords.Delete(snap, name)...), err
+	return slices.Concat(changes, planForgetHistory(snap, name), workerLogins.Delete(snap, name), storeRecords.Delete(snap, name)), err
+}
+
+// planForgetHistory deletes a store's records of missing backups and of saved states.
+func planForgetHistory(snap *api.Snapshot, name string) (changes []api.Change) {
+	for _, b := range missingFrom(snap, name) {
+		changes = append(changes, missingBackups.Delete(snap, b.ID)...)
+	}
+	return append(changes, stateRecords.Delete(snap, name)...)
 }
 
 // planStaleStatuses deletes the statuses whose last backup is gone. A copy with a policy is then backed up at once.
@@ -282,6 +312,10 @@ func (st *store) problems(snap *api.Snapshot, now time.Time) (problems []api.Pro
 	add := func(code api.ProblemCode, why, do string) {
 		problems = append(problems, api.Problem{Kind: api.KindCluster, Name: "store " + st.Access.Name, Code: code, Why: why, Do: do})
 	}
+	if missing := missingFrom(snap, st.Access.Name); len(missing) > 0 {
+		why, do := describeMissing(st.Access.Name, missing)
+		add(api.ProblemBackupsMissing, why, do)
+	}
 	const fix = "fix the cause; the leader tries again by itself. `orch volume store update` changes the store's address or credentials"
 	saved := cmp.Or(st.State.Succeeded, st.Created)
 	switch {
@@ -302,12 +336,15 @@ func (st *store) problems(snap *api.Snapshot, now time.Time) (problems []api.Pro
 	return problems
 }
 
-// addFacts tells `orch doctor` whether the nodes need restic, and the warnings of the last scheduled backups.
+// addFacts tells `orch doctor` whether the nodes need restic, and the warnings of stores and of the last scheduled backups.
 func addFacts(snap *api.Snapshot, now time.Time, facts *api.NodeFacts) {
 	stores, _ := storeRecords.All(snap) // an unreadable record fails the backups themselves
 	facts.HasStores = len(stores) > 0
 	if !facts.HasStores {
 		return
+	}
+	for _, st := range api.Sorted(stores) {
+		facts.StoreWarnings = append(facts.StoreWarnings, st.workerWarnings(snap)...)
 	}
 	c := newCatalog(snap)
 	copies, _ := c.statuses(now) // an unreadable record is a problem of its own

@@ -84,14 +84,21 @@ func (s *server) createStore(ctx context.Context, req *api.CreateStoreRequest) (
 	if err != nil {
 		return nil, err
 	}
+	login, err := nextWorkerLogin(snap, st.Access, req.Workers)
+	if err != nil {
+		return nil, err
+	}
 	existed, found, err := s.setUpRepository(ctx, st, req.Key != "")
+	if err == nil && req.Workers != nil {
+		err = s.testWorkerLogin(ctx, st.Access, login)
+	}
 	if err != nil {
 		return nil, storeError(err)
 	}
 	st.Borrowed = slices.ContainsFunc(found, func(sn restic.Snapshot) bool { return sn.Tags.State && sn.Tags.Cluster != snap.Cluster.ID })
 	res, err := feature.Remember(ctx, s.Manager, func(snap *api.Snapshot) ([]api.Change, *api.StoreResponse, error) {
 		pending, _ := pendingKeys.Get(snap, req.Repository) // an earlier attempt has made the repository, and nobody has seen its key
-		changes, err := planStore(snap, st)
+		changes, err := planStore(snap, st, login)
 		return changes, &api.StoreResponse{Existed: existed && (pending == nil || *pending != st.Key), Warnings: feature.FormatWarnings(snap, changes...)}, err
 	})
 	if err != nil {
@@ -109,7 +116,7 @@ func (s *server) createStore(ctx context.Context, req *api.CreateStoreRequest) (
 	if !st.takesState(snap) {
 		res.Warnings = append(res.Warnings, "another cluster saves its state in this repository. This cluster saves its own there only while a volume's policy names the store")
 	}
-	res.Warnings = append(res.Warnings, s.checkOnNodes(ctx, st.Access)...)
+	res.Warnings = append(res.Warnings, s.checkOnNodes(ctx, st)...)
 	return res, nil
 }
 
@@ -227,8 +234,8 @@ func (s *server) admitNodes(ctx context.Context, owner work.Repository, st *stor
 	return err
 }
 
-// planStore stores a new store, or the new credentials of a known one.
-func planStore(snap *api.Snapshot, st *store) ([]api.Change, error) {
+// planStore stores a new store, or the new credentials of a known one. The login for workers may be nil.
+func planStore(snap *api.Snapshot, st *store, login *workerLogin) ([]api.Change, error) {
 	stores, err := storeRecords.All(snap)
 	if err != nil {
 		return nil, err
@@ -240,8 +247,12 @@ func planStore(snap *api.Snapshot, st *store) ([]api.Change, error) {
 	}
 	next := cmp.Or(stores[st.Access.Name], st)
 	next.Access, next.Key = st.Access, st.Key
-	changes, err := storeRecords.Put(snap, st.Access.Name, next)
-	return append(changes, pendingKeys.Delete(snap, st.Access.Repository)...), err
+	changes, errStore := storeRecords.Put(snap, st.Access.Name, next)
+	workers, err := planWorkerLogin(snap, st.Access.Name, login)
+	if stores[st.Access.Name] == nil { // an older leader leaves these records when it removes a store
+		changes = append(changes, planForgetHistory(snap, st.Access.Name)...)
+	}
+	return slices.Concat(changes, workers, pendingKeys.Delete(snap, st.Access.Repository)), cmp.Or(errStore, err)
 }
 
 // isBackup reports whether a snapshot looks like a complete backup of a volume. Only a record says that it is one.

@@ -109,7 +109,8 @@ func TestInterruptedCreationKeepsTheKey(t *testing.T) {
 	// After `restic key passwd` only the nodes' password would still work.
 	changed := checked(findStore(s.Replica.Snapshot(), "disk"))(t)
 	changed.Key = "an earlier password"
-	wantRefusal(t, s.writeState(ctx, changed), "does not open the repository any more")
+	_, err := s.writeState(ctx, changed)
+	wantRefusal(t, err, "does not open the repository any more")
 	if s.isGone(ctx, changed) {
 		t.Error("the repository counts as gone")
 	}
@@ -118,7 +119,7 @@ func TestInterruptedCreationKeepsTheKey(t *testing.T) {
 	if err := os.RemoveAll(req.Repository); err != nil {
 		t.Fatal(err)
 	}
-	_, err := s.createStore(ctx, req)
+	_, err = s.createStore(ctx, req)
 	wantRefusal(t, err, "there is no repository")
 	if !s.isGone(ctx, changed) {
 		t.Error("the repository does not count as gone")

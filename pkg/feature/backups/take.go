@@ -39,6 +39,10 @@ func (s *server) backUp(ctx context.Context, req *api.BackUpRequest, send func(*
 			}
 			continue
 		}
+		if c.isOnlyClaimed(one) {
+			result.Warnings = append(result.Warnings, fmt.Sprintf("the copy of %s on %s was not backed up: no task has used it", one.volume, one.hostname))
+			continue
+		}
 		made, err := s.takeInTurn(ctx, c.backedUpWith(one), req.Store, send)
 		if err != nil && s.interruptedByLeader(ctx, err) {
 			return errNotLeading
@@ -132,7 +136,7 @@ func (s *server) blame(ctx context.Context, id string, group []*volumeCopy, fail
 // checkAddresses refuses a backup whose store has moved since its start. The new address may be a copy without it.
 func checkAddresses(snap *api.Snapshot, req *api.TakeRequest) error {
 	for _, v := range req.Volumes {
-		if st, _ := storeRecords.Get(snap, v.Store.Name); st != nil && st.Access.Repository != v.Store.Repository {
+		if st, _ := storeRecords.Get(snap, v.Store.Name); st != nil && !st.hasAddress(snap, v.Store.Repository) {
 			return api.Errorf(api.CodeConflict, "store %s has got another address during the backup: try again", v.Store.Name)
 		}
 	}
@@ -192,13 +196,16 @@ func (s *server) order(ctx context.Context, id string, req *api.TakeRequest, fir
 		defer release()
 	}
 	made := &api.BackupProgress{}
+	var torn []string
 	err := runOrder(ctx, s, first.node, id, api.CallTakeBackup, req, func(p *api.BackupProgress) error {
 		made.Backups, made.Warnings = append(made.Backups, p.Backups...), append(made.Warnings, p.Warnings...)
+		torn = p.Torn // only the last response has any
 		if p.Step != "" {
 			_ = send(&api.BackupProgress{Progress: p.Progress}) // a lost client also ends ctx, and is no failure of the backup
 		}
 		return nil
 	})
+	s.forgetTorn(ctx, req, first.hostname, torn)
 	if err != nil {
 		return nil, err
 	}
@@ -270,7 +277,11 @@ func (c *catalog) takeRequest(group []*volumeCopy, store string) (*api.TakeReque
 		if err != nil {
 			return nil, err
 		}
-		v := api.TakeVolume{Name: one.volume, Slot: one.slot(), Store: to.Access, Dump: c.policies[one.volume].Dump, Generation: now.content().Generation, Keep: c.policies[one.volume].Keep}
+		access, err := to.accessFor(c.snap, one.node)
+		if err != nil {
+			return nil, err
+		}
+		v := api.TakeVolume{Name: one.volume, Slot: one.slot(), Store: access, Dump: c.policies[one.volume].Dump, Generation: now.content().Generation, Keep: c.policies[one.volume].Keep}
 		if v.Dump != nil {
 			t := c.dumper(one)
 			if t == nil {

@@ -182,14 +182,16 @@ func (c *catalog) checkAgain(t *api.Transfer, now time.Time) error {
 
 // testNode returns the node for a test restore: the volume's own if it takes tasks.
 func (c *catalog) testNode(b *api.VolumeBackup, now time.Time) (*api.Node, error) {
-	one := c.first(b.Volume, func(o *volumeCopy) bool { return o.current() && o.key() == keyOf(b) })
+	one := c.first(b.Volume, func(o *volumeCopy) bool { return o.current() && o.key() == keyOf(b) && !c.isOnlyClaimed(o) })
 	if one == nil {
 		one = &volumeCopy{volume: b.Volume}
 	} else if n := c.snap.Nodes[one.node]; n != nil && n.TakesTasks() {
 		return n, nil
 	}
 	best, err := c.bestNode([]*volumeCopy{one}, false, now)
-	beside := c.first(b.Volume, func(o *volumeCopy) bool { return o.state == api.CopyCurrent && c.snap.Nodes[o.node].TakesTasks() })
+	beside := c.first(b.Volume, func(o *volumeCopy) bool {
+		return o.state == api.CopyCurrent && c.snap.Nodes[o.node].TakesTasks() && !c.isOnlyClaimed(o)
+	})
 	if err != nil && beside != nil { // the test has a scratch volume
 		return c.snap.Nodes[beside.node], nil
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -40,12 +41,17 @@ backups cannot be read. LOCATION is an address of restic:
 For S3, the command takes AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_DEFAULT_REGION from its
 environment. The region is optional.
 
+The flags --worker-... give workers a second login, which should be able to delete nothing but
+locks. An intruder on a worker then cannot delete backups. The command tests that login, and warns
+if it can delete.
+
 A location that has a repository already needs that repository's key: give --key-file. Its backups
 can then be restored here, and never expire. Repeat the command to find backups that another
 cluster has added since.`
 
 func newStoreCreateCommand(c *cli.Daemon) *cobra.Command {
 	var login StoreLogin
+	var workers workerLogin
 	var keyFile string
 	var quiet bool
 	cmd := &cobra.Command{
@@ -58,6 +64,9 @@ func newStoreCreateCommand(c *cli.Daemon) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			req := &api.CreateStoreRequest{Name: args[0]}
 			if req.StoreLocation, err = login.Location(cmd.Context(), args[1]); err != nil {
+				return err
+			}
+			if req.Workers, err = workers.changes(cmd.Context()); err != nil {
 				return err
 			}
 			if req.Key, err = readStoreKey(cmd.InOrStdin(), keyFile); err != nil {
@@ -85,6 +94,7 @@ func newStoreCreateCommand(c *cli.Daemon) *cobra.Command {
 		},
 	}
 	login.Define(cmd)
+	workers.define(cmd)
 	cmd.Flags().StringVar(&keyFile, "key-file", "", "a `file` with the key of an existing repository, or - for standard input")
 	cmd.Flags().BoolVarP(&quiet, "quiet", "q", false, "print only the key")
 	return cmd
@@ -126,27 +136,42 @@ var storeTable = table.Table[api.StoreEntry]{
 		{Heading: "BACKUPS", Value: func(s *api.StoreEntry) any { return s.Backups }},
 		{Heading: "STATE SAVED", Value: func(s *api.StoreEntry) any { return cmp.Or(humanize.Age(s.LastState), "never") }, Fit: fit.Rule{Drop: 1}},
 		{Heading: "PROBLEM", Value: func(s *api.StoreEntry) any { return s.Problem }, Fit: fit.Rule{Min: 30, CutEnd: true}},
+		{Heading: "WORKERS", Value: func(s *api.StoreEntry) any { return string(s.Workers) }, Fit: fit.Rule{Drop: 2}},
 	},
 	Filters: []filter.Key[api.StoreEntry]{filter.ByPrefix("name", func(s *api.StoreEntry) string { return s.Name })},
 }
 
+const storeUpdateHelp = `Change a store's credentials or address. Everything that is not given stays. --env NAME= removes a
+variable. The change is refused unless it leads to the same repository, or to a copy of it.
+
+The flags --worker-... add or change a second login for workers. Each update tests that login, and
+warns if it can delete backups.`
+
 func newStoreUpdateCommand(c *cli.Daemon) *cobra.Command {
 	var login StoreLogin
+	var workers workerLogin
+	var req api.UpdateStoreRequest
+	var test bool
 	cmd := &cobra.Command{
 		Use:   "update STORE [LOCATION]",
 		Short: "Change a store's credentials or address",
-		Long: `Change a store's credentials or address. Everything that is not given stays. --env NAME= removes a
-variable. The change is refused unless it leads to the same repository, or to a copy of it.`,
-		Example: "  orch volume store update offsite --env AWS_ACCESS_KEY_ID --env AWS_SECRET_ACCESS_KEY",
+		Long:  storeUpdateHelp,
+		Example: `  orch volume store update offsite --env AWS_ACCESS_KEY_ID --env AWS_SECRET_ACCESS_KEY
+  orch volume store update nas --worker-location rest:https://nas:8001/orch \
+    --worker-env RESTIC_REST_USERNAME=worker --worker-env RESTIC_REST_PASSWORD`,
 		Args: cli.ArgsIf("a store's name, and a new location or flags with new credentials", func(args []string) bool {
-			return len(args) == 2 || len(args) == 1 && login.Given()
+			hasFlag := slices.Contains([]bool{login.Given(), workers.given(), req.NoWorkerLogin, req.ForgetMissing, test}, true)
+			return len(args) == 2 || (len(args) == 1 && hasFlag)
 		}),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			at, err := login.changes(cmd.Context(), strings.Join(args[1:], ""))
-			if err != nil {
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			req.Name = args[0]
+			if req.StoreLocation, err = login.changes(cmd.Context(), strings.Join(args[1:], "")); err != nil {
 				return err
 			}
-			res, err := cli.Call(cmd, c, api.CallUpdateStore, &api.UpdateStoreRequest{Name: args[0], StoreLocation: at})
+			if req.Workers, err = workers.changes(cmd.Context()); err != nil {
+				return err
+			}
+			res, err := cli.Call(cmd, c, api.CallUpdateStore, &req)
 			if err != nil {
 				return err
 			}
@@ -156,6 +181,10 @@ variable. The change is refused unless it leads to the same repository, or to a 
 		},
 	}
 	login.Define(cmd)
+	workers.define(cmd)
+	cmd.Flags().BoolVar(&req.NoWorkerLogin, "no-worker-login", false, "remove the workers' login, so that they get the full one")
+	cmd.Flags().BoolVar(&req.ForgetMissing, "forget-missing", false, "give up the backups that have vanished from the repository")
+	cmd.Flags().BoolVar(&test, "test", false, "test the store and its logins, also if nothing changes")
 	return cmd
 }
 

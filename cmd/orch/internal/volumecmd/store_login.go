@@ -25,6 +25,7 @@ const maxLoginFile = 1 << 20
 type StoreLogin struct {
 	env                        []string
 	sshKey, knownHosts, caCert string
+	prefix                     string // of the flags' names
 }
 
 // Define adds the flags.
@@ -35,6 +36,9 @@ func (l *StoreLogin) Define(cmd *cobra.Command) {
 	f.StringVar(&l.knownHosts, "known-hosts", "", "for sftp: a `file` with the server's host key (default: its entry in ~/.ssh/known_hosts)")
 	f.StringVar(&l.caCert, "ca-cert", "", "a `file` with the CA certificate (PEM) of a server that has a private CA")
 }
+
+// flag returns the full name of one of the flags.
+func (l *StoreLogin) flag(name string) string { return "--" + l.prefix + name }
 
 // Given reports whether one of the flags is set.
 func (l *StoreLogin) Given() bool { return len(l.env) > 0 || l.sshKey+l.knownHosts+l.caCert != "" }
@@ -64,22 +68,50 @@ func (l *StoreLogin) Location(ctx context.Context, address string) (api.StoreLoc
 // changes returns only what the address and the flags say. The address may be empty.
 func (l *StoreLogin) changes(ctx context.Context, address string) (at api.StoreLocation, err error) {
 	at.Repository = resticAddress(address)
-	if at.Env, err = variables(l.env); err != nil {
+	if at.Env, err = variables(l.flag("env"), l.env); err != nil {
 		return at, err
 	}
-	if at.SSHKey, err = readLoginFile("--ssh-key", l.sshKey, checkSSHKey); err != nil {
+	if at.SSHKey, err = readLoginFile(l.flag("ssh-key"), l.sshKey, checkSSHKey); err != nil {
 		return at, err
 	}
-	if at.CACert, err = readLoginFile("--ca-cert", l.caCert, checkCACert); err != nil {
+	if at.CACert, err = readLoginFile(l.flag("ca-cert"), l.caCert, checkCACert); err != nil {
 		return at, err
 	}
-	if at.KnownHosts, err = readLoginFile("--known-hosts", l.knownHosts, checkKnownHosts); err != nil {
+	if at.KnownHosts, err = readLoginFile(l.flag("known-hosts"), l.knownHosts, checkKnownHosts); err != nil {
 		return at, err
 	}
 	if host, port := sftpServer(at.Repository); host != "" && at.KnownHosts == "" {
-		at.KnownHosts, err = knownHostKeys(ctx, host, port)
+		at.KnownHosts, err = knownHostKeys(ctx, l.flag("known-hosts"), host, port)
 	}
 	return at, err
+}
+
+// workerLogin has the flags for a store's second login, which workers get.
+type workerLogin struct {
+	login   StoreLogin
+	address string
+}
+
+func (w *workerLogin) define(cmd *cobra.Command) {
+	w.login.prefix = "worker-"
+	f := cmd.Flags()
+	f.StringVar(&w.address, "worker-location", "", "the `address` at which workers reach the same repository (default: the store's)")
+	f.StringArrayVar(&w.login.env, "worker-env", nil, "as --env, for the workers' login: `NAME[=VALUE]`")
+	f.StringVar(&w.login.sshKey, "worker-ssh-key", "", "as --ssh-key, for the workers' login: a `file`")
+	f.StringVar(&w.login.knownHosts, "worker-known-hosts", "", "as --known-hosts, for the workers' address: a `file`")
+	f.StringVar(&w.login.caCert, "worker-ca-cert", "", "as --ca-cert, for the workers' address: a `file` (default: the store's CA)")
+}
+
+func (w *workerLogin) given() bool { return w.address != "" || w.login.Given() }
+
+// changes returns what the flags say, or nil if none is set. It takes no credentials from the environment unasked,
+// because those are the full login.
+func (w *workerLogin) changes(ctx context.Context) (*api.StoreLocation, error) {
+	if !w.given() {
+		return nil, nil
+	}
+	at, err := w.login.changes(ctx, w.address)
+	return &at, err
 }
 
 // resticAddress translates the AWS CLI's s3://BUCKET/PATH. It keeps restic's own s3://HOST/BUCKET.
@@ -93,13 +125,13 @@ func resticAddress(address string) string {
 }
 
 // variables returns the values of --env. Errors do not quote a value, because it may be a secret.
-func variables(list []string) (map[string]string, error) {
+func variables(flag string, list []string) (map[string]string, error) {
 	env := map[string]string{}
 	for _, entry := range list {
 		name, value, ok := strings.Cut(entry, "=")
 		if !ok {
 			if value, ok = os.LookupEnv(name); !ok {
-				return nil, fmt.Errorf("--env %s: this variable is not set: export it, or give NAME=VALUE", name)
+				return nil, fmt.Errorf("%s %s: this variable is not set: export it, or give NAME=VALUE", flag, name)
 			}
 		}
 		env[name] = value
@@ -169,7 +201,7 @@ func sftpServer(address string) (host, port string) {
 }
 
 // knownHostKeys returns a server's lines of the user's known_hosts.
-func knownHostKeys(ctx context.Context, host, port string) (string, error) {
+func knownHostKeys(ctx context.Context, flag, host, port string) (string, error) {
 	name, scan := host, host
 	if port != "" && port != "22" {
 		name, scan = "["+host+"]:"+port, "-p "+port+" "+host
@@ -180,5 +212,5 @@ func knownHostKeys(ctx context.Context, host, port string) (string, error) {
 			return string(lines), nil
 		}
 	}
-	return "", fmt.Errorf("~/.ssh/known_hosts has no host key of %s: run `ssh-keyscan %s > FILE`, compare `ssh-keygen -l -f FILE` with the server's fingerprint, and give --known-hosts FILE", name, scan)
+	return "", fmt.Errorf("~/.ssh/known_hosts has no host key of %s: run `ssh-keyscan %s > FILE`, compare `ssh-keygen -l -f FILE` with the server's fingerprint, and give %s FILE", name, scan, flag)
 }

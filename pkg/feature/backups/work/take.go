@@ -22,6 +22,7 @@ type taking struct {
 	request  *api.TakeRequest
 	report   func(api.Progress)
 	warnings []string
+	torn     []string // see api.BackupProgress
 }
 
 // source is a volume that is being backed up.
@@ -41,9 +42,12 @@ func (w *Worker) takeBackup(ctx context.Context, req *api.TakeRequest, send func
 	backups, err := t.all(ctx)
 	stop()
 	if err != nil {
+		if len(t.torn) > 0 {
+			_ = send(&api.BackupProgress{Torn: t.torn}) // the backup's error says more
+		}
 		return withCode(err)
 	}
-	return send(&api.BackupProgress{Backups: backups, Warnings: t.warnings})
+	return send(&api.BackupProgress{Backups: backups, Warnings: t.warnings, Torn: t.torn})
 }
 
 // all returns the backups in the order of the request.

@@ -192,7 +192,7 @@ func (m *moment) save(ctx context.Context, s *source, p pass) error {
 }
 
 // discard removes snapshots that have the tags of a backup but may be torn, so that no other cluster imports them.
-// After a failure they remain until the leader prunes the store.
+// With a login that cannot delete, that is left to the leader. After a failure they remain until the leader prunes the store.
 func (m *moment) discard(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
@@ -200,7 +200,9 @@ func (m *moment) discard(ctx context.Context) {
 		if s.backup.ID == "" {
 			continue
 		}
-		if err := s.repo.Forget(ctx, s.backup.ID); err != nil {
+		if s.Store.AppendOnly {
+			m.torn = append(m.torn, s.backup.ID)
+		} else if err := s.repo.Forget(ctx, s.backup.ID); err != nil {
 			m.Log.Warn("could not remove a snapshot that is no backup", "volume", s.Name, "snapshot", s.backup.ID, "error", err)
 		}
 		s.backup.ID = ""

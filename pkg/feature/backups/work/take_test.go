@@ -253,6 +253,36 @@ func TestBackupAfterBrokenPause(t *testing.T) {
 	}
 }
 
+func TestBackupWithALoginThatCannotDelete(t *testing.T) {
+	t.Parallel()
+	n, servers := newBackupNode(t, stores.Mount(t, "ext4", 64<<20)), stores.StartREST(t, stores.Place{})
+	stores.Fill(t, filepath.Join(servers.Dir, "one"))
+	n.store.StoreLocation, n.store.AppendOnly = servers.AppendOnly.Location("one"), true
+	page := n.mapped("v")
+	n.write(func() { page[0]++ })
+	n.resumeErr = errors.New("a task has started")
+	last, err := n.tryTake(api.TakeVolume{Name: "v"})
+	n.fails(err, "a task has started")
+	if tagged := n.tagged(); len(last.Torn) != 1 || len(tagged) != 1 || !strings.HasPrefix(tagged[0], last.Torn[0]) {
+		t.Errorf("torn %v, snapshots %v", last.Torn, tagged)
+	}
+	n.resumeErr = nil
+	n.staged(n.take(api.TakeVolume{Name: "v"})[0])
+
+	dump := n.take(api.TakeVolume{Name: "v", Dump: shellDump("echo rows", "")})[0]
+	load := &api.LoadDumpRequest{Store: n.store, Backup: dump, Dump: *shellDump("", "grep -q rows")}
+	n.must(n.worker.loadDump(t.Context(), load, func(*api.Progress) error { return nil }))
+
+	// Version 0.5 ignores the mark, and tries to delete the snapshot of a disturbed pause.
+	n.store.AppendOnly, n.pauses = false, 0
+	n.onPause = func() {
+		if n.resumeErr = nil; n.pauses == 1 {
+			n.resumeErr = api.Errorf(api.CodeConflict, "a job has started")
+		}
+	}
+	n.staged(n.take(api.TakeVolume{Name: "v"})[0])
+}
+
 func TestBackupRepeatsADisturbedPause(t *testing.T) {
 	t.Parallel()
 	n := newBackupNode(t, stores.Mount(t, "ext4", 64<<20))
