@@ -17,7 +17,7 @@ func (s *Server) sendTrail(ctx context.Context, _ *api.Empty, send func(*audit.B
 	}
 	return s.Trail.Send(ctx, func(b *audit.Batch) error {
 		if !s.mayAudit(rpc.CallerOf(ctx)) {
-			return api.Errorf(api.CodeDenied, "the caller is not a manager any more")
+			return api.Errorf(api.CodeUnavailable, "the caller is not a manager any more") // a usual end, and no refusal
 		}
 		return send(b)
 	})
@@ -26,7 +26,11 @@ func (s *Server) sendTrail(ctx context.Context, _ *api.Empty, send func(*audit.B
 // CopyTrails copies the audit trails of the other managers until ctx ends.
 func (s *Server) CopyTrails(ctx context.Context) error {
 	s.Trail.Copy(ctx, s.Peers, func() (addrs []string) {
-		for _, n := range s.Replica.LastKnown().Managers() {
+		snap := s.Replica.LastKnown()
+		if self := snap.Nodes[s.Node]; self == nil || self.Role != api.RoleManager {
+			return nil // the other managers would refuse this node, and record that
+		}
+		for _, n := range snap.Managers() {
 			if n.ID != s.Node {
 				addrs = append(addrs, n.APIAddr())
 			}
