@@ -33,7 +33,15 @@ type Witness interface {
 }
 
 // SetWitness makes the server show each call to the witness that begin returns. Call it before the server serves.
-func (s *Server) SetWitness(begin func(Incoming) Witness) { s.begin = begin }
+func (s *Server) SetWitness(begin func(Incoming) Witness) { s.witness = &begin }
+
+// begin returns the witness of a new call.
+func (s *Server) begin(call Incoming) Witness {
+	if s.witness == nil {
+		return unwitnessed{}
+	}
+	return (*s.witness)(call)
+}
 
 type witnessKey struct{}
 
