@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/netip"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/agent"
@@ -34,6 +35,9 @@ func (n *node) knownState() *api.Snapshot {
 	return m.view()
 }
 
+// clusterPrefix begins the paths that managers answer for the cluster.
+const clusterPrefix = "/orch.cluster/"
+
 // handle registers the procedures of the API. control.Server answers those of the cluster.
 func (n *node) handle() {
 	rpc.Serve(n.mux, api.CallInit, n.Init)
@@ -52,7 +56,7 @@ func (n *node) handle() {
 		defer n.changing.Unlock()
 		return onManager(n, (*manager).recover)(ctx, req)
 	})
-	n.mux.HandlePrefix("/orch.cluster/", http.HandlerFunc(n.serveCluster))
+	n.mux.HandlePrefix(clusterPrefix, http.HandlerFunc(n.serveCluster))
 	rpc.Serve(n.mux, api.CallDisk, n.Disk)
 	n.mux.HandlePrefix("/orch.agent/", http.HandlerFunc(n.serveMember))
 	rpc.Serve(n.mux, api.CallClock, func(context.Context, *api.Empty) (*api.Clock, error) {
@@ -161,7 +165,7 @@ func (n *node) confine(ctx context.Context, procedure string) (context.Context, 
 // mayCall returns an error if a caller may not call one of the procedures that every node answers.
 // control.Server authorizes calls of the others.
 func (n *node) mayCall(caller rpc.Caller, procedure string) error {
-	if caller.Local || api.Procedures[procedure].By != api.ByNode {
+	if caller.Local || strings.HasPrefix(procedure, clusterPrefix) { // a node's procedure may have no row
 		return nil
 	}
 	m, err := n.member()

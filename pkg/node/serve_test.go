@@ -42,6 +42,22 @@ func TestNodeAnswersTheTable(t *testing.T) {
 	}
 }
 
+// Each procedure of a node is checked against the cluster's state, also one without a row. A locked node has no state.
+func TestNoProcedureEscapesTheCheck(t *testing.T) {
+	n := testNode(t, t.TempDir())
+	m := n.newMember()
+	m.addresses = addresses.NewKeeper(addresses.Config{Flows: &flows.Keeper{}})
+	m.features = m.listFeatures()
+	m.handle()
+	n.set(locked{})
+	removed := rpc.Caller{Identity: pki.Identity{Cluster: "c", Role: api.RoleManager, Node: "removed"}}
+	for _, path := range slices.Concat(n.mux.Procedures(), m.mux.Procedures()) {
+		if n.mayCall(removed, path) == nil {
+			t.Errorf("%s accepts a manager's certificate without a look at the state", path)
+		}
+	}
+}
+
 // A manager that was demoted or removed cannot call managers' procedures with its old certificate.
 func TestOldCertificates(t *testing.T) {
 	view := &api.Snapshot{Nodes: map[api.NodeID]*api.Node{
