@@ -250,6 +250,14 @@ func (s *ServiceSpec) RouteTargets(exposed uint16) []uint16 {
 // Published reports whether clients outside the cluster reach the service, by a published port or a route.
 func (s *ServiceSpec) Published() bool { return len(s.Ports)+len(s.HTTP) > 0 }
 
+// Hosts returns the host name of each route.
+func (s *ServiceSpec) Hosts() (hosts []string) {
+	for _, r := range s.HTTP {
+		hosts = append(hosts, r.Host)
+	}
+	return hosts
+}
+
 // Routed reports whether the service has a host name.
 func (s *ServiceSpec) Routed() bool { return len(s.HTTP) > 0 }
 

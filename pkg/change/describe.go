@@ -138,8 +138,8 @@ func (values secretValues) add(files map[api.FileID]*api.File, spec *api.Service
 	for _, name := range append(slices.Clone(spec.Networks), stackPrefix, spec.Task.Image) {
 		values.addName(name)
 	}
-	for _, r := range spec.HTTP {
-		values.addName(r.Host)
+	for _, host := range spec.Hosts() {
+		values.addName(host)
 	}
 }
 
