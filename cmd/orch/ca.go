@@ -88,12 +88,16 @@ func newAuthorityRotateCommand(c *cli.Daemon) *cobra.Command {
 		Use:   "rotate",
 		Short: "Replace the certificate authority without interruption",
 		Long: `Replace the certificate authority, and its key, without interruption. The old authority signs the
-new one, every node renews its certificate, and then the old authority is removed. Existing join
-tokens become invalid.
+new one, every node renews its certificate, and then the old authority is removed. The existing
+join tokens end with it, and so do connections that are open since before, such as of orch exec.
 
 Nodes that are down renew when they return. Users renew when they use the cluster from another
 machine. After --grace the old authority is removed: later nodes have to leave and join again, and
-later users need a new file (orch user renew). If the old key may be compromised, give --grace 0s.
+later users need a new file (orch user renew).
+
+If the old key may be compromised, give --grace 0s. Only you and the nodes that answer now then get
+new certificates. All other users, the join tokens and the sign-ins of the web UI end at once.
+After a break-in on a node, use orch node rm --compromised instead.
 
 With --external-ca, the new authority is outside of the cluster. It has to accept managers'
 certificates from the old authority until all nodes have renewed. To replace an external authority,
@@ -110,8 +114,17 @@ let it sign the next authority's name and key, and give that certificate with --
 				}
 				req.Cross = crossed[0]
 			}
-			if _, err := cli.Call(cmd, c, api.CallRotateAuthority, req); err != nil {
+			if req.AwaitAdmin, err = c.Remote(); err != nil {
 				return err
+			}
+			status, err := cli.Call(cmd, c, api.CallRotateAuthority, req)
+			if err != nil {
+				return err
+			}
+			if status.Urgent || c.HasStoredContext() {
+				if err := c.KeepAccess(cmd); err != nil {
+					return fmt.Errorf("the rotation has begun, but this user has no new certificate yet; any command tries again: %w", err)
+				}
 			}
 			if list, err := cli.Call(cmd, c, api.CallRoutes, &api.RoutesRequest{}); err == nil { // older managers know no host names
 				fmt.Fprint(cmd.ErrOrStderr(), privateNamesWarning(list.Routes))
@@ -119,7 +132,10 @@ let it sign the next authority's name and key, and give that certificate with --
 			if detach {
 				return nil
 			}
-			return awaitRotation(cmd, c)
+			if err := awaitRotation(cmd, c); err != nil || !status.Urgent {
+				return err
+			}
+			return c.KeepAccess(cmd) // the new access no longer trusts the old CA
 		},
 	}
 	next.flags(cmd)
@@ -153,7 +169,7 @@ func awaitRotation(cmd *cobra.Command, c *cli.Daemon) error {
 		}
 		absent := len(s.Down) + len(s.Users)
 		return fmt.Sprintf("%d of %d nodes have a certificate of the new authority", s.Nodes-len(s.Waiting), s.Nodes) + humanize.WaitingFor(s.Waiting),
-			absent > 0 && len(s.Waiting) == len(s.Down)
+			!s.Urgent && absent > 0 && len(s.Waiting) == len(s.Down)
 	})
 	if err == nil && status.Next != nil {
 		printAbsent(cmd.OutOrStdout(), status)
@@ -165,6 +181,9 @@ func awaitRotation(cmd *cobra.Command, c *cli.Daemon) error {
 func rotationEnd(s *api.AuthorityStatus) string {
 	if len(s.Down) > 0 {
 		return fmt.Sprintf("the new authority is %s; these nodes were down, and have to leave and join again: %s", authorityID(s.Authority), strings.Join(s.Down, ", "))
+	}
+	if len(s.Waiting) > 0 {
+		return fmt.Sprintf("the new authority is %s; these nodes have not renewed in time, and have to leave and join again: %s", authorityID(s.Authority), strings.Join(s.Waiting, ", "))
 	}
 	return "all nodes have certificates of the new authority: " + authorityID(s.Authority)
 }
@@ -189,6 +208,9 @@ not renewed have to leave and join again. Users that have not renewed need a new
 orch user renew.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := renewBeforeFinish(cmd, c); err != nil {
+				return err
+			}
 			status, err := cli.Call(cmd, c, api.CallFinishRotation, &api.Empty{})
 			if err == nil {
 				fmt.Fprintln(cmd.OutOrStdout(), "the cluster's authority is", authorityID(status.Authority))
@@ -196,4 +218,13 @@ orch user renew.`,
 			return err
 		},
 	}, "Lock out the nodes and users that have not renewed?")
+}
+
+// renewBeforeFinish gives the caller's context a certificate of the next authority, so that the caller keeps access.
+func renewBeforeFinish(cmd *cobra.Command, c *cli.Daemon) error {
+	status, err := cli.Call(cmd, c, api.CallAuthority, &api.Empty{})
+	if err != nil || status.Next == nil || !c.HasStoredContext() {
+		return err
+	}
+	return c.KeepAccess(cmd)
 }

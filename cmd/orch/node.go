@@ -79,10 +79,21 @@ func newNodeRemoveCommand(c *cli.Daemon) *cobra.Command {
 running node, run orch leave on it. If a removed machine returns, run orch leave --force there.
 
 The command is refused if volumes of services exist only on the node: --abandon-volumes or
---await-volumes says what happens to their tasks.`
+--await-volumes says what happens to their tasks.
+
+After a break-in, give --compromised. It locks the node out, and then replaces the join tokens, the
+gossip key and the certificates of host names. For a present or former manager it also replaces the
+CA and the ACME account, and ends all sign-ins. The command shows who loses access, and asks first.
+It ends with a list of what only you can replace.
+
+--compromised also takes a node that is up or removed already, and abandons no volume. Name all
+compromised nodes in one command. If the command is interrupted, run it again.`
+	cmd.Example = "  orch node rm n3\n  orch node rm --compromised n2"
 	cmd.Flags().BoolVarP(&req.Force, "force", "f", false, "also remove nodes that are up")
 	volumeFlags(cmd, &req.Volumes)
-	return cli.AskFirst(cmd, "Remove {} from the cluster for good?")
+	cli.AskFirst(cmd, "Remove {} from the cluster for good?")
+	defineCompromised(cmd, c)
+	return cmd
 }
 
 // volumeFlags adds flags for volumes that exist only on a node that a command removes.

@@ -55,6 +55,11 @@ type Rotation struct {
 	Cross   []byte    `json:"cross"` // Next's key, signed by the old authority: X.509, DER
 	Started time.Time `json:"started"`
 	Until   time.Time `json:"until"` // the deadline for users and nodes that are down
+	// OldWorkerToken and OldManagerToken are the join secrets from before the rotation. They end with it.
+	OldWorkerToken  string `json:"oldWorkerToken,omitempty"`
+	OldManagerToken string `json:"oldManagerToken,omitempty"`
+	// Urgency is nil unless the old authority's key may be compromised.
+	Urgency *Urgency `json:"urgency,omitempty"`
 }
 
 // Issuer returns the authority that signs at present.
@@ -95,11 +100,45 @@ func (c *Cluster) UnrenewedUsers() []User {
 	return slices.DeleteFunc(slices.Clone(c.Users), func(u User) bool { return u.Issuer == issuer })
 }
 
-// Rotated returns the cluster after the replacement of its authority.
+// Rotated returns the cluster after the replacement of its authority. The old authority and the old join secrets no
+// longer count.
 func (c *Cluster) Rotated() *Cluster {
 	next := *c
-	next.Authority, next.Rotation = c.Rotation.Next, nil
+	next.Distrust = c.DistrustFor(&c.Rotation.Next)
+	next.RetireToken(c.Rotation.OldWorkerToken)
+	next.RetireToken(c.Rotation.OldManagerToken)
+	next.Authority = c.Rotation.Next
+	next.Rotation = nil
 	return &next
+}
+
+// DistrustFor returns the Distrust of all authorities but their successor. It spares no certificate.
+// It returns nil if they all have the successor's key.
+func (c *Cluster) DistrustFor(successor *Authority) *Distrust {
+	keys := []Fingerprint{c.Authority.KeyFingerprint(), c.Issuer().KeyFingerprint()}
+	if c.Distrust != nil && c.Rotation != nil {
+		keys = append(keys, c.Distrust.Authorities...)
+	}
+	next := successor.KeyFingerprint()
+	keys = slices.DeleteFunc(keys, func(key Fingerprint) bool { return key == next })
+	if len(keys) == 0 {
+		return nil
+	}
+	slices.Sort(keys)
+	return &Distrust{Authorities: slices.Compact(keys), Successor: next}
+}
+
+// retiredTokens is how many replaced join secrets are remembered, to explain why they fail.
+const retiredTokens = 16
+
+// RetireToken remembers a join secret that is no longer valid. An empty one is ignored.
+func (c *Cluster) RetireToken(secret string) {
+	if secret == "" {
+		return
+	}
+	digest := sha256.Sum256([]byte(secret))
+	kept := c.RotatedTokens[:min(len(c.RotatedTokens), retiredTokens-1)]
+	c.RotatedTokens = append([][]byte{digest[:]}, kept...)
 }
 
 // AuthorityStatus is the output of `orch ca`.
@@ -109,6 +148,7 @@ type AuthorityStatus struct {
 	Next     []byte    `json:"next,omitempty"` // certificate
 	Started  time.Time `json:"started,omitzero"`
 	Until    time.Time `json:"until,omitzero"`
+	Urgent   bool      `json:"urgent,omitempty"` // see Urgency
 	Nodes    int       `json:"nodes"`
 	External string    `json:"external,omitempty"` // URL of the current issuer, if it is external
 	// Waiting are the hostnames of nodes without a renewed certificate, Down the subset that is
@@ -123,8 +163,11 @@ type AuthorityStatus struct {
 
 // RotateAuthorityRequest starts the replacement of the cluster's authority.
 type RotateAuthorityRequest struct {
-	Grace time.Duration `json:"grace"`          // until the deadline for users and nodes that are down
+	Grace time.Duration `json:"grace"`          // until the deadline for users and nodes that are down; 0: see Urgency
 	Next  *Authority    `json:"next,omitempty"` // the new external authority; nil: managers make one
 	// Cross is Next's certificate signed by the current authority, if managers cannot sign it.
 	Cross []byte `json:"cross,omitempty"`
+	// AwaitAdmin makes an urgent rotation wait until the calling user has stored a new certificate. The user shows
+	// that by renewing once more with the new one.
+	AwaitAdmin bool `json:"awaitAdmin,omitempty"`
 }

@@ -28,6 +28,8 @@ type Cluster struct {
 	CertificateLife time.Duration `json:"certificateLife"`
 	// Rotation is the replacement of Authority in progress; nil if there is none.
 	Rotation *Rotation `json:"rotation,omitempty"`
+	// Distrust names the authorities that the last rotation has replaced; nil if there are none.
+	Distrust *Distrust `json:"distrust,omitempty"`
 
 	// WorkerToken and ManagerToken are the secrets in the join tokens.
 	WorkerToken  string `json:"workerToken"`
@@ -47,6 +49,8 @@ type Cluster struct {
 	// DefaultGossipKeyLife.
 	GossipKeySince time.Time     `json:"gossipKeySince,omitzero"`
 	GossipKeyLife  time.Duration `json:"gossipKeyLife,omitempty"`
+	// GossipStepUntil is when the present GossipStep ends without the nodes that have not completed it.
+	GossipStepUntil time.Time `json:"gossipStepUntil,omitzero"`
 
 	// TunnelEpoch numbers the nodes' WireGuard keys in use, and TunnelSince is the start of their
 	// use. TunnelStep is the current step of their replacement.

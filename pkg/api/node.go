@@ -61,6 +61,9 @@ type Node struct {
 	// under its ID only with this key.
 	Key []byte `json:"key,omitempty"`
 
+	// WasManager records the node's earlier roles. Read it with HasBeenManager.
+	WasManager ManagerPast `json:"wasManager,omitempty"`
+
 	Info NodeInfo `json:"info"`
 }
 

@@ -66,6 +66,8 @@ const (
 	FeatureEmptyBackups NodeFeature = "empty-backups"
 	// FeatureIsolation: the node obeys the mark in Isolations.
 	FeatureIsolation NodeFeature = "isolation"
+	// FeatureLockOut: the node obeys Cluster.Distrust and RemovedNodes, and ends the connections that they refuse.
+	FeatureLockOut NodeFeature = "lock-out"
 )
 
 // featureNames has the features of this version, with their names in messages.
@@ -101,6 +103,7 @@ var featureNames = map[NodeFeature]string{
 	FeatureHaltHints:     "a network for the tasks of a shutdown",
 	FeatureRevocation:    "revocation of certificates",
 	FeatureWorkerLogins:  "stores' logins for workers, and records of missing backups",
+	FeatureLockOut:       "the lock-out of an intruder",
 	FeatureEmptyBackups:  "records of empty backups",
 
 	FeatureFirewallDefaults: "a way to tell a firewall's rules from its default",

@@ -75,4 +75,5 @@ const (
 	ProblemNetworkFailed ProblemCode = "network-failed"
 
 	ProblemHostIPAbsent ProblemCode = "host-ip-absent"
+	ProblemBreakInOpen  ProblemCode = "break-in-open"
 )

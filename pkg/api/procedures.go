@@ -159,6 +159,9 @@ var (
 	CallNodes       = unary[NodesRequest, NodeList]("/orch.cluster/Nodes", AccessViewer, ByLeader, Reads)
 	CallUpdateNode  = unary[UpdateNodeRequest, UpdateNodeResponse]("/orch.cluster/UpdateNode", AccessAdmin, ByLeader, Writes)
 	CallRemoveNode  = unary[RemoveNodeRequest, Empty]("/orch.cluster/RemoveNode", AccessAdmin, ByLeader, Writes)
+
+	CallBreakIn    = unary[BreakInRequest, BreakIn]("/orch.cluster/BreakIn", AccessAdmin, ByLeader, Reads) // the plan, or the progress
+	CallEndBreakIn = unary[BreakInRequest, BreakIn]("/orch.cluster/EndBreakIn", AccessAdmin, ByLeader, Writes)
 )
 
 // Answered by managers to users, about services.

@@ -50,7 +50,7 @@ func (n *Node) Validate() error {
 	case !IsID(string(n.ID)):
 		return Errorf(CodeInvalid, "node ID %q: it must have %d characters of 0-9 and a-z", n.ID, IDLength)
 	case !hostnamePattern.MatchString(n.Hostname):
-		return Errorf(CodeInvalid, "node name %q: use 1 to 253 letters, digits, - and .", n.Hostname)
+		return ValidateHostname(n.Hostname)
 	case n.GossipPort == 0:
 		return Errorf(CodeInvalid, "node %s: the gossip port is missing", n.Hostname)
 	}
@@ -220,4 +220,12 @@ func (c *UpdateConfig) problem(rollback bool) string {
 		return "failure_action is not pause, continue or rollback"
 	}
 	return ""
+}
+
+// ValidateHostname checks a node's name.
+func ValidateHostname(name string) error {
+	if !hostnamePattern.MatchString(name) {
+		return Errorf(CodeInvalid, "node name %q: use 1 to 253 letters, digits, - and .", name)
+	}
+	return nil
 }

@@ -23,6 +23,9 @@ func (e UpdateNode) apply(p *Plan) error {
 	}
 	next := *node
 	next.Role = cmp.Or(e.Role, node.Role)
+	if next.Role != node.Role { // one of the two roles is manager
+		next.WasManager = api.PastManager
+	}
 	if e.Availability != "" {
 		next.Rebalance = node.Rebalance || node.Availability != api.AvailabilityActive && e.Availability == api.AvailabilityActive
 		next.Availability = e.Availability
@@ -81,7 +84,7 @@ func (e RemoveNode) apply(p *Plan) error {
 		return nil
 	}
 	volumes, err := planDeparture(p.after, node, e.Volumes)
-	p.Add(append(volumes, api.Change{Node: node, Delete: true})...)
+	p.Add(append(volumes, p.after.RemoveNodes(p.in.Now, node)...)...)
 	return err
 }
 

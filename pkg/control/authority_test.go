@@ -77,7 +77,7 @@ func TestRotateAuthority(t *testing.T) {
 			t.Errorf("a grace of %v: %v", grace, err)
 		}
 	}
-	if _, err := s.Members.RotateAuthority(deadline(t), &api.RotateAuthorityRequest{}); api.CodeOf(err) != api.CodeConflict {
+	if _, err := s.Members.RotateAuthority(deadline(t), &api.RotateAuthorityRequest{Grace: time.Hour}); api.CodeOf(err) != api.CodeConflict {
 		t.Errorf("again: %v", err)
 	}
 	if _, err := s.Members.FinishRotation(deadline(t), &api.Empty{}); api.CodeOf(err) != api.CodeConflict {
@@ -135,7 +135,7 @@ func TestRotateAuthority(t *testing.T) {
 func TestNextAuthorityStaysSecret(t *testing.T) {
 	s := newSite(t)
 	worker := s.member(t, api.RoleWorker)
-	if _, err := s.Members.RotateAuthority(deadline(t), &api.RotateAuthorityRequest{}); err != nil {
+	if _, err := s.Members.RotateAuthority(deadline(t), &api.RotateAuthorityRequest{Grace: time.Hour}); err != nil {
 		t.Fatal(err)
 	}
 	key := s.Replica.Snapshot().Cluster.Rotation.Next.Key

@@ -165,6 +165,8 @@ func (g *group) run(t *testing.T, id api.NodeID, dir, addr string, role api.Role
 	})
 	state := store.New()
 	raft := must(consensus.New(consensus.Config{ID: id, Dir: dir, FSM: state, Log: log, Transport: layer, ElectionTimeout: g.electionTimeout}))
+	p.sec.State = state.Snapshot
+	p.sec.InGroup = func(node api.NodeID) bool { return raft.Stats().Has(node) }
 	replica, tracker, peers := &leader.Replica{Store: state, Raft: raft}, leader.NewTracker(), rpc.NewPool(p.sec)
 	p.Server = New(Config{Manager: &feature.Manager{
 		Features: features(), Node: id, Replica: replica, Tracker: tracker,

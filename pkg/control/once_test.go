@@ -68,6 +68,7 @@ func writeOf[Req, Res any](call api.UnaryCall[Req, Res], req *Req) write {
 var harmlessTwice = map[string]string{
 	api.CallAdmit.Path:            "admits the same node again",
 	api.CallAddToGroup.Path:       "a member stays a member",
+	api.CallEndBreakIn.Path:       "takes only the steps that are due",
 	api.CallDepart.Path:           "succeeds for a node that has left",
 	api.CallReport.Path:           "a report has a node's whole status",
 	api.CallReboot.Path:           "sets the same values",

@@ -49,6 +49,9 @@ func look(ctx context.Context, c *rpc.Client, procedure string) error {
 	if procedure == api.CallRiskOverride.Path {
 		request["stack"] = "blog"
 	}
+	if procedure == api.CallBreakIn.Path {
+		request["nodes"] = []string{"gone"}
+	}
 	_, err := answerOf(ctx, c, procedure, request, 1)
 	if api.CodeOf(err) == api.CodeNotFound {
 		return nil

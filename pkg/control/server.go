@@ -1,12 +1,14 @@
 package control
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/control/agents"
 	"github.com/orch-dev/orch/pkg/control/attach"
 	"github.com/orch-dev/orch/pkg/control/images"
+	"github.com/orch-dev/orch/pkg/control/internal/breakin"
 	"github.com/orch-dev/orch/pkg/control/members"
 	"github.com/orch-dev/orch/pkg/control/observe"
 	"github.com/orch-dev/orch/pkg/control/resources"
@@ -65,6 +67,7 @@ func New(cfg Config) *Server {
 	s.Observe.Trail = cfg.Trail
 	s.Services, s.Attach = &services.Server{Manager: m, Images: s.Images}, &attach.Server{Manager: m, Self: rpc.NewHandlerClient(s)}
 	m.CheckDeploy, m.ImageSources = s.Services.CheckDeploy, s.Images.SourcesFor
+	m.Features = append(slices.Clip(m.Features), breakin.New(s.Members))
 	s.finish = sync.OnceValue(s.refuseCalls)
 	for _, subject := range []interface{ Serve(*rpc.Mux) }{s.Services, s.Images, s.Resources, s.Attach, s.Observe, s.Members, s.Settings, s.Agents} {
 		subject.Serve(s.mux)

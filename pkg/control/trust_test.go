@@ -102,6 +102,7 @@ func newSite(t testing.TB) *site {
 	s.sec = sec
 
 	state := store.New()
+	sec.State = state.Snapshot
 	raft := must(consensus.New(consensus.Config{
 		ID: self, Dir: t.TempDir(), FSM: state, Log: log,
 		ElectionTimeout: api.MinElectionTimeout, // only delays the start: a single manager never loses its quorum

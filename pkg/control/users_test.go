@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -81,6 +82,8 @@ func TestAccess(t *testing.T) {
 	admin := s.client(must(s.addUser(t, api.AddUserRequest{Name: "ada", Role: api.UserAdmin})))
 	viewer := s.client(must(s.addUser(t, api.AddUserRequest{Name: "vera", Role: api.UserViewer})))
 	worker, manager := s.member(t, api.RoleWorker), s.member(t, api.RoleManager)
+	must(s.Members.RotateAuthority(deadline(t), &api.RotateAuthorityRequest{Grace: time.Hour}))
+	lockOutNobody(t, s)
 	const nobody, admins, everybody = "", "manager admin", "manager admin viewer"
 	for procedure, allowed := range map[string]string{
 		api.ProcAuthority: everybody, api.ProcNodes: everybody, api.ProcStacks: everybody, api.ProcServices: everybody, api.ProcNetworks: everybody, api.ProcTasks: everybody, api.ProcWhy: everybody,
@@ -106,6 +109,17 @@ func TestAccess(t *testing.T) {
 			}
 		}
 	}
+}
+
+// lockOutNobody marks the rotation in progress as urgent. An empty request for another one is then refused, instead of
+// locking all callers out.
+func lockOutNobody(t *testing.T, s *site) {
+	t.Helper()
+	next := *s.Replica.Snapshot().Cluster
+	rotation := *next.Rotation
+	rotation.Urgency = &api.Urgency{}
+	next.Rotation = &rotation
+	must(s.Replica.Commit(deadline(t), []api.Change{{Cluster: &next}}))
 }
 
 // Diagnoses are limited for each user separately.
@@ -248,7 +262,7 @@ func TestUserFollowsAuthority(t *testing.T) {
 		ada.keyed, ada.Certificate = fresh, *issued
 	}
 	outdated("before", false)
-	must(s.Members.RotateAuthority(deadline(t), &api.RotateAuthorityRequest{}))
+	must(s.Members.RotateAuthority(deadline(t), &api.RotateAuthorityRequest{Grace: time.Hour}))
 	s.renewSelf(t)
 	outdated("begun", true)
 	renew()

@@ -54,6 +54,7 @@ const (
 	seePlan     = onCall + "a-node-cannot-apply-its-network-plan"
 	seeEngine   = onCall + "the-docker-engine-does-not-answer"
 	seeReboot   = onCall + "reboot-a-node"
+	seeBreakIn  = onCall + "someone-had-access-to-a-machine"
 	seeRefused  = onCall + "a-node-is-refused"
 	seeInactive = onCall + "a-machine-has-a-new-address-or-is-a-copy"
 	seeDiskFull = onCall + "a-disk-is-full"

@@ -36,6 +36,7 @@ var sections = map[api.ProblemCode]string{
 	api.ProblemFailsClients: seeErrors, api.ProblemReplicaEjected: seeEjected, api.ProblemPathBroken: seePath, api.ProblemTableFull: seeTable,
 	api.ProblemRebootUnfinished: seeReboot, api.ProblemNetworkFailed: seePlan, api.ProblemRoute: seeErrors,
 	api.ProblemNotReplaced: seeHostName,
+	api.ProblemBreakInOpen: seeBreakIn,
 
 	api.ProblemBackupFailed: seeBackup, api.ProblemBackupOverdue: seeBackup, api.ProblemVerifyFailed: seeBackup,
 	api.ProblemStateNotSaved: seeBackup, api.ProblemNotPruned: seeBackup, api.ProblemBackupEmpty: seeBackup,

@@ -45,6 +45,8 @@ type Feature struct {
 	Explain func(snap *api.Snapshot, now time.Time, why *api.Why)
 	// Facts adds what `orch doctor` checks once for the whole cluster.
 	Facts func(snap *api.Snapshot, now time.Time, facts *api.NodeFacts)
+	// Exposed returns what a person must replace after a break-in on a worker or on a manager, each with the way to do it.
+	Exposed func(snap *api.Snapshot, role api.Role) []string
 	// Gauges returns the feature's metrics. Every manager reports them for the whole cluster.
 	Gauges func(snap *api.Snapshot, now time.Time) ([]Gauge, error)
 
@@ -153,6 +155,16 @@ func (l List) Problems(snap *api.Snapshot, now time.Time) (problems []api.Proble
 		}
 	}
 	return problems
+}
+
+// Exposed returns what a person must replace of all features.
+func (l List) Exposed(snap *api.Snapshot, role api.Role) (steps []string) {
+	for _, f := range l {
+		if f.Exposed != nil {
+			steps = append(steps, f.Exposed(snap, role)...)
+		}
+	}
+	return steps
 }
 
 // Explain adds the reasons of all features.

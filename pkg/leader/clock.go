@@ -83,11 +83,16 @@ func clockJumped(snap *api.Snapshot, now time.Time, d time.Duration) []api.Chang
 		return changes
 	}
 	next := *snap.Cluster
-	times := []*time.Time{&next.GossipKeySince, &next.TunnelSince}
+	times := []*time.Time{&next.GossipKeySince, &next.GossipStepUntil, &next.TunnelSince}
 	if next.Rotation != nil {
 		rotation := *next.Rotation
 		next.Rotation = &rotation
 		times = append(times, &rotation.Until)
+		if rotation.Urgency != nil {
+			urgency := *rotation.Urgency
+			rotation.Urgency = &urgency
+			times = append(times, &urgency.WorkersUntil)
+		}
 	}
 	for _, at := range times {
 		if !at.IsZero() {

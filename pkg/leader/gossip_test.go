@@ -57,6 +57,35 @@ func TestReplaceGossipKey(t *testing.T) {
 	}
 }
 
+// A worker that never reports the new keys delays each step, but does not keep the old key in use. A second key takes
+// the place of one that an intruder may have received, at any step.
+func TestGossipKeyIsReplacedDespiteAWorker(t *testing.T) {
+	for steps := range 2 {
+		snap := cluster(map[api.NodeID]api.NodeState{"stalls": api.NodeReady})
+		first, second, third := api.NewGossipKey(rand.Reader), api.NewGossipKey(rand.Reader), api.NewGossipKey(rand.Reader)
+		snap.Cluster.GossipKey = first
+		snap = snap.With(BeginGossipKey(snap, second, at(0)))
+		var now time.Duration
+		step := func() {
+			if early := planGossipKey(snap, at(now+gossipStepWait-time.Second), rand.Reader); early != nil {
+				t.Errorf("a step has not waited for the worker")
+			}
+			now += gossipStepWait
+			snap = snap.With(planGossipKey(snap, at(now), rand.Reader))
+		}
+		for range steps {
+			step()
+		}
+		snap = snap.With(BeginGossipKey(snap, third, at(now)))
+		for range 2 + steps {
+			step()
+		}
+		if ring := snap.Cluster.GossipRing(); len(ring) != 1 || !bytes.Equal(ring[0], third) {
+			t.Errorf("after %d steps of the first replacement: the keys are %x, want only %x", steps, ring, third)
+		}
+	}
+}
+
 func contains(ring [][]byte, key []byte) bool {
 	for _, k := range ring {
 		if bytes.Equal(k, key) {

@@ -18,11 +18,13 @@ func PlanAlone(snap *api.Snapshot, self *api.Node, epoch uint64, now time.Time) 
 	cluster := *snap.With(recorded).Cluster
 	cluster.Epoch, cluster.GossipKeySince, cluster.NextGossipKey = epoch, now, nil
 	changes := api.Merge(recorded, []api.Change{{Cluster: &cluster}})
+	var lost []*api.Node
 	for _, n := range api.Sorted(snap.Nodes) {
 		if n.ID != self.ID && (n.Role == api.RoleManager || n.SharesAddr(self)) {
-			changes = append(changes, api.Change{Node: n, Delete: true})
+			lost = append(lost, n)
 		}
 	}
+	changes = append(changes, snap.RemoveNodes(now, lost...)...)
 	next := *self
 	if now := snap.Nodes[self.ID]; now != nil {
 		next.Meta, next.State, next.Labels, next.Availability, next.Key = now.Meta, now.State, now.Labels, now.Availability, now.Key

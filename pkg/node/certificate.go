@@ -106,7 +106,7 @@ func (c *certificate) followRoots(view *api.Snapshot) error {
 	return c.use(id.Key, api.Certificate{Node: id.Certificate, Chain: view.Cluster.Chain(), Roots: view.Cluster.Roots()})
 }
 
-// use writes a certificate. New connections use it, open ones stay.
+// use writes a certificate. New connections use it. Open ones stay until the cluster distrusts their authority.
 func (c *certificate) use(key []byte, issued api.Certificate) error {
 	if err := c.id.Certify(key, issued); err != nil {
 		return err

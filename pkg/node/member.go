@@ -240,6 +240,8 @@ func (m *member) openAgent() error {
 		Probe: m.probeKernel,
 	})
 	m.network.calls = &netrules.Ledger{Take: m.network.TakeCalls, View: m.agent.View, Now: time.Now, Log: m.log}
+	m.standing.member.Store(m)
+	m.run("refused connections", m.closeRefused)
 	m.run("sweep", m.sweep)
 	m.run("network", m.network.keep)
 	m.readLocalAddrs()

@@ -117,6 +117,8 @@ type base struct {
 	sec   *rpc.Security
 	peers *rpc.Pool // connections to other nodes
 	trail *audit.Trail
+	// standing supplies sec with the cluster's state.
+	standing *standing
 	// sysctls records the kernel settings that the daemon changed, to restore them.
 	sysctls *sysctl.Journal
 }
@@ -126,11 +128,12 @@ func newNode(ctx context.Context, cfg Config, id *identity.File) *node {
 	if cfg.Debug {
 		level = slog.LevelDebug
 	}
-	sec := &rpc.Security{Credentials: id.Credentials, Now: time.Now, Epoch: id.Epoch}
+	known := &standing{}
+	sec := &rpc.Security{Credentials: id.Credentials, Now: time.Now, Epoch: id.Epoch, State: known.state, InGroup: known.inGroup}
 	queue := &logQueue{to: os.Stderr}
 	n := &node{
 		base: base{
-			Config: cfg, id: id, sec: sec, peers: rpc.NewPool(sec),
+			Config: cfg, id: id, sec: sec, standing: known, peers: rpc.NewPool(sec),
 			log:     slog.New(slog.NewTextHandler(queue, &slog.HandlerOptions{Level: level})),
 			sysctls: sysctl.New(filepath.Join(cfg.RunDir, "sysctls.json")),
 		},

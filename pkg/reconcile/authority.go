@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"slices"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -9,10 +10,14 @@ import (
 // endRotation drops the old authority once all nodes and users have a certificate from the new
 // one. After the deadline it waits only for nodes that are ready.
 func endRotation(snap *api.Snapshot, now time.Time) []api.Change {
-	if snap.Cluster.Rotation == nil {
+	rotation := snap.Cluster.Rotation
+	if rotation == nil {
 		return nil
 	}
-	waits := now.Before(snap.Cluster.Rotation.Until)
+	if rotation.Urgency != nil {
+		return endUrgentRotation(snap, now)
+	}
+	waits := now.Before(rotation.Until)
 	if waits && len(snap.Cluster.UnrenewedUsers()) > 0 {
 		return nil
 	}
@@ -20,6 +25,29 @@ func endRotation(snap *api.Snapshot, now time.Time) []api.Change {
 		if waits || n.State == api.NodeReady {
 			return nil
 		}
+	}
+	return []api.Change{{Cluster: snap.Cluster.Rotated()}}
+}
+
+// endUrgentRotation waits for the managers that are ready, and for a limited time for the admin and for ready workers.
+// The workers' time begins when the managers have renewed, because an external authority may not answer before.
+func endUrgentRotation(snap *api.Snapshot, now time.Time) []api.Change {
+	rotation := *snap.Cluster.Rotation
+	urgency := *rotation.Urgency
+	awaited := slices.DeleteFunc(snap.Unrenewed(), func(n *api.Node) bool { return n.State != api.NodeReady })
+	switch {
+	case slices.ContainsFunc(awaited, func(n *api.Node) bool { return n.Role == api.RoleManager }):
+		return nil
+	case len(awaited) > 0 && urgency.WorkersUntil.IsZero():
+		urgency.WorkersUntil = now.Add(api.UrgentWorkersWait)
+		rotation.Urgency = &urgency
+		next := *snap.Cluster
+		next.Rotation = &rotation
+		return []api.Change{{Cluster: &next}}
+	case len(awaited) > 0 && now.Before(urgency.WorkersUntil):
+		return nil
+	case snap.Cluster.User(urgency.Admin) != nil && now.Before(rotation.Until):
+		return nil
 	}
 	return []api.Change{{Cluster: snap.Cluster.Rotated()}}
 }

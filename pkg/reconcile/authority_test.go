@@ -52,3 +52,36 @@ func TestEndRotation(t *testing.T) {
 		t.Errorf("without a rotation: %v", got)
 	}
 }
+
+// An urgent rotation waits for ready managers. It waits for a limited time for ready workers and for its admin.
+func TestEndUrgentRotation(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	old, next := api.Authority{Certificate: []byte("old")}, api.Authority{Certificate: []byte("new")}
+	const never = -1
+	for name, tt := range map[string]struct {
+		late  api.Node
+		admin api.NodeID
+		ends  time.Duration
+	}{
+		"a node that is down": {late: api.Node{Role: api.RoleManager, State: api.NodeDown}},
+		"a ready worker":      {late: api.Node{Role: api.RoleWorker, State: api.NodeReady}, ends: api.UrgentWorkersWait},
+		"a ready manager":     {late: api.Node{Role: api.RoleManager, State: api.NodeReady}, ends: never},
+		"the admin":           {late: api.Node{State: api.NodeDown}, admin: "ada", ends: api.UrgentAdminWait},
+	} {
+		rotation := &api.Rotation{Next: next, Until: now.Add(api.UrgentAdminWait), Urgency: &api.Urgency{Admin: tt.admin}}
+		snap := &api.Snapshot{
+			Cluster: &api.Cluster{Authority: old, Rotation: rotation, Users: []api.User{{ID: "ada"}, {ID: "bob"}}},
+			Nodes:   map[api.NodeID]*api.Node{"late": &tt.late},
+		}
+		ended := time.Duration(never)
+		for at := time.Duration(0); at < 2*api.UrgentAdminWait && ended == never; at += time.Minute {
+			snap = snap.With(endRotation(snap, now.Add(at)))
+			if snap.Cluster.Rotation == nil {
+				ended = at
+			}
+		}
+		if ended != tt.ends {
+			t.Errorf("%s: the rotation has ended after %v, want %v", name, ended, tt.ends)
+		}
+	}
+}

@@ -81,8 +81,10 @@ func forwardFor(c Caller) string {
 	return c.String()
 }
 
-// withPeer adds the identity of the peer to the context of a connection that the gate accepted.
+// withPeer adds the identity and the proof of the peer to the context of a connection that the gate accepted.
 func withPeer(ctx context.Context, conn net.Conn) context.Context {
+	state := conn.(*tls.Conn).ConnectionState()
+	ctx = context.WithValue(ctx, proofKey{}, proofIn(&state))
 	return context.WithValue(ctx, peerKey{}, peerOn(conn.(*tls.Conn)))
 }
 

@@ -77,6 +77,7 @@ func (c *Client) forward(lost func(error) error, answered func(*http.Response) e
 			p.Out.URL.Scheme, p.Out.URL.Host = "http", "orch"
 			p.Out.Header.Set(forwardedHeader, strconv.Itoa(Hops(p.In)+1))
 			p.Out.Header.Set(callerHeader, forwardFor(CallerOf(p.In.Context())))
+			setProof(p.In.Context(), p.Out.Header)
 			setAuthor(p.In.Context(), p.Out.Header)
 		},
 		ErrorHandler: func(w http.ResponseWriter, r *http.Request, err error) {

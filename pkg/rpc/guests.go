@@ -34,6 +34,7 @@ const acceptPause = 50 * time.Millisecond
 // API's. Accepted peers have a valid certificate of the cluster or none.
 type gate struct {
 	net.Listener
+	sec       *Security
 	config    *tls.Config
 	guestTime time.Duration
 	raft      func(net.Conn)
@@ -49,7 +50,7 @@ type gate struct {
 
 func newGate(l net.Listener, sec *Security, raft func(net.Conn), log *slog.Logger) *gate {
 	return &gate{
-		Listener: l, guestTime: guestTime, config: sec.server(raft != nil), raft: raft, log: log,
+		Listener: l, sec: sec, guestTime: guestTime, config: sec.server(raft != nil), raft: raft, log: log,
 		quota: newQuota(maxConnections, 0), refused: func(net.Addr, Caller, error) {},
 		api: make(chan net.Conn), closed: make(chan struct{}),
 	}
@@ -80,7 +81,8 @@ func (g *gate) run(ctx context.Context) error {
 
 // admit does the TLS handshake and passes the connection to the API or to Raft.
 func (g *gate) admit(ctx context.Context, guest *guest) {
-	conn := tls.Server(guest, g.config)
+	socket := &watchedConn{Conn: guest, sec: g.sec}
+	conn := tls.Server(socket, g.config)
 	handshake, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	if err := conn.HandshakeContext(handshake); err != nil {
@@ -99,6 +101,7 @@ func (g *gate) admit(ctx context.Context, guest *guest) {
 		_ = conn.Close()
 		return
 	}
+	socket.watch(g.sec.clientIn(&state))
 	switch {
 	case state.NegotiatedProtocol == protocolAPI:
 		select {

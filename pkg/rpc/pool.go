@@ -13,6 +13,7 @@ import (
 
 // Pool has a client for each node called recently.
 type Pool struct {
+	sec     *Security // nil for transports
 	open    func(target) *Client
 	mu      sync.Mutex
 	clients map[target]*pooled
@@ -27,9 +28,11 @@ type pooled struct {
 type target struct{ addr, name string }
 
 func NewPool(sec *Security) *Pool {
-	return newPool(func(t target) *Client {
+	p := newPool(func(t target) *Client {
 		return newClient(func(ctx context.Context) (net.Conn, error) { return sec.dialAPI(ctx, t) })
 	})
+	p.sec = sec
+	return p
 }
 
 func newPool(open func(target) *Client) *Pool {
@@ -45,6 +48,21 @@ func (p *Pool) Manager(addr string) *Client {
 // size of answers, because workers are not trusted.
 func (p *Pool) Node(n *api.Node) *Client {
 	return p.get(target{n.APIAddr(), pki.NodeName(n.ID)}, maxMessage)
+}
+
+// Certificate returns the certificate that a node shows at its address now. A pool for transports knows no
+// certificates, and only finds out whether the node answers.
+func (p *Pool) Certificate(ctx context.Context, n *api.Node) (api.Fingerprint, error) {
+	if p.sec == nil {
+		_, err := Do(ctx, p.Node(n), api.CallClock, &api.Empty{})
+		return "", err
+	}
+	conn, err := p.sec.dialWatched(ctx, target{n.APIAddr(), pki.NodeName(n.ID)}, protocolAPI)
+	if err != nil {
+		return "", err
+	}
+	_ = conn.Close()
+	return conn.peer.proof.Certificate, nil
 }
 
 func (p *Pool) get(t target, maxAnswer int) *Client {

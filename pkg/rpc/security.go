@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -39,13 +40,20 @@ func isRaft(protocol string) bool { return strings.HasPrefix(protocol, protocolR
 const dialTimeout = 4 * time.Second
 
 // Security protects connections between nodes by mutual TLS 1.3. New connections use the newest
-// credentials; open connections stay.
+// credentials. Open connections stay until State refuses their peers.
 type Security struct {
 	// Credentials are the node's; nil while it is in no cluster.
 	Credentials func() *pki.Credentials
 	Now         func() time.Time
 	// Epoch returns the epoch of the node's group of managers; nil: the first.
 	Epoch func() uint64
+	// State returns the newest state that the node knows, or nil. It must be fast, because each read and write calls it.
+	// Without State, a valid certificate is enough.
+	State func() *api.Snapshot
+	// InGroup reports whether a node is in this manager's Raft group. Optional.
+	InGroup func(api.NodeID) bool
+
+	watched sync.Map // has each open *watchedConn as a key
 }
 
 var errNotMember = errors.New("this node is in no cluster")
@@ -65,6 +73,7 @@ func (s *Security) client(name, protocol string) (*tls.Config, error) {
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return &own.Certificate, nil
 		},
+		VerifyConnection: func(state tls.ConnectionState) error { return s.refusal(remoteIn(&state)) },
 	}, nil
 }
 
@@ -89,7 +98,10 @@ func (s *Security) server(raft bool) *tls.Config {
 			NextProtos:             protocols,
 			SessionTicketsDisabled: true, // certificates are checked for each connection
 			VerifyConnection: func(state tls.ConnectionState) error {
-				return checkPeer(&state, own.Identity.Cluster)
+				if err := checkPeer(&state, own.Identity.Cluster); err != nil {
+					return err
+				}
+				return s.refusal(s.clientIn(&state))
 			},
 		}, nil
 	}
@@ -116,20 +128,36 @@ func checkPeer(state *tls.ConnectionState, cluster string) error {
 
 // dialAPI connects to the API of a node.
 func (s *Security) dialAPI(ctx context.Context, t target) (net.Conn, error) {
-	config, err := s.client(t.name, protocolAPI)
+	conn, err := s.dialWatched(ctx, t, protocolAPI)
 	if err != nil {
 		return nil, err
 	}
-	return dialAPI(ctx, t.addr, config)
+	return awaitGreeting(conn, t.addr)
+}
+
+// dialWatched connects to a node. The connection ends when that node no longer counts.
+func (s *Security) dialWatched(ctx context.Context, t target, protocol string) (*watchedConn, error) {
+	config, err := s.client(t.name, protocol)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := dial(ctx, t.addr, config)
+	if err != nil {
+		return nil, err
+	}
+	state := conn.(*tls.Conn).ConnectionState()
+	watched := &watchedConn{Conn: conn, sec: s}
+	watched.watch(remoteIn(&state))
+	return watched, nil
 }
 
 // DialRaft connects to another manager's Raft.
 func DialRaft(ctx context.Context, sec *Security, addr string) (net.Conn, error) {
-	config, err := sec.client(pki.RoleName(api.RoleManager), sec.raftProtocol())
+	conn, err := sec.dialWatched(ctx, target{addr, pki.RoleName(api.RoleManager)}, sec.raftProtocol())
 	if err != nil {
 		return nil, err
 	}
-	return dial(ctx, addr, config)
+	return conn, nil
 }
 
 // NewJoinClient returns a client of the manager that a token names, for a node without a

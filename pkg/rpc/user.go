@@ -24,11 +24,15 @@ type UserClient struct {
 
 	tunnel   *Tunnel // nil: direct connections. A pointer keeps the type comparable
 	outdated atomic.Bool
+	avoided  *[]api.NodeID
 }
 
 // Outdated reports whether the user's credentials need a renewal, because the managers trust
 // other certificate authorities.
 func (c *UserClient) Outdated() bool { return c.outdated.Load() }
+
+// Avoid keeps the client from using some nodes, at whatever address it reaches them. Call it before the first call.
+func (c *UserClient) Avoid(nodes []api.NodeID) { c.avoided = &nodes }
 
 // Managers returns the addresses of the managers as the leader last named them; nil if it has not.
 func (c *UserClient) Managers() []string {
@@ -48,6 +52,9 @@ func NewUserClient(own *pki.Credentials, addrs []string) *UserClient {
 			return nil, "", err
 		}
 		config.VerifyConnection = func(state tls.ConnectionState) error {
+			if c.avoided != nil && slices.Contains(*c.avoided, remoteIn(&state).Node) {
+				return errors.New("it is a compromised node")
+			}
 			if own.Outdated(state.PeerCertificates) {
 				c.outdated.Store(true)
 			}

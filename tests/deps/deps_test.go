@@ -143,7 +143,7 @@ var rules = map[string]rule{
 	// Loops.
 	"pkg/acme":    {ours: []string{"pkg/api", "pkg/pki", "pkg/acme/certs"}, outside: []string{"github.com/mholt/acmez", "github.com/go-acme/lego", "github.com/miekg/dns"}},
 	"pkg/agent":   {ours: loop("pkg/rpc")},
-	"pkg/control": {ours: loop("pkg/feature", "pkg/internal/audit", "pkg/rpc", "pkg/control/agents", "pkg/control/attach", "pkg/control/images", "pkg/control/members", "pkg/control/observe", "pkg/control/resources", "pkg/control/services", "pkg/control/settings")},
+	"pkg/control": {ours: loop("pkg/feature", "pkg/internal/audit", "pkg/rpc", "pkg/control/agents", "pkg/control/attach", "pkg/control/images", "pkg/control/internal/breakin", "pkg/control/members", "pkg/control/observe", "pkg/control/resources", "pkg/control/services", "pkg/control/settings")},
 	"pkg/leader":  {ours: loop("pkg/capacity", "consensus", "consensus/store")},
 	"pkg/metrics": {ours: loop("pkg/atomicfile", "pkg/dataplane", "pkg/dns", "pkg/feature", "pkg/overview", "pkg/plain", "pkg/reboot", "consensus"), outside: []string{"github.com/prometheus/client_golang"}},
 
@@ -159,6 +159,7 @@ var rules = map[string]rule{
 	"pkg/control/resources":        {ours: feature()},
 	"pkg/control/services":         {ours: feature("pkg/control/images", "pkg/control/internal/pace", "pkg/overview", "pkg/reboot"), outside: []string{"github.com/docker/go-units"}},
 	"pkg/control/settings":         {ours: feature("pkg/backup", "pkg/leader", "pkg/seal")},
+	"pkg/control/internal/breakin": {ours: feature("pkg/control/members", "pkg/leader")},
 	"pkg/control/internal/pace":    {pure: true},
 	"pkg/control/internal/fixture": {pure: true, ours: []string{"pkg/api"}},
 

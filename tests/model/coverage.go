@@ -32,6 +32,7 @@ var withoutOperation = map[string]string{
 	api.CallImageBuilt.Path:          needsEngine,
 	api.CallClaimImage.Path:          needsEngine,
 	api.FetchImagePath:               "the model's nodes get their images only for tasks",
+	api.CallEndBreakIn.Path:          "drills run it",
 }
 
 // drivenProcedures returns the procedures that the operations name.

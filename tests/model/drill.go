@@ -28,7 +28,7 @@ type drill struct {
 }
 
 func allDrills() []drill {
-	return slices.Concat(clusterDrills, serviceDrills, dataDrills, databaseDrills, warningDrills, waitDrills, drainDrills, mirrorDrills, survivorDrills, rebootDrills, outageDrills, silenceDrills, awaitedDrills, verifyDrills)
+	return slices.Concat(clusterDrills, serviceDrills, dataDrills, databaseDrills, warningDrills, waitDrills, drainDrills, mirrorDrills, survivorDrills, rebootDrills, outageDrills, silenceDrills, awaitedDrills, verifyDrills, breakInDrills)
 }
 
 // drillSeed has no nodes of the last release.

@@ -32,7 +32,7 @@ func commonView(c api.Change) api.Change {
 func clusterView(c *api.Cluster) *api.Cluster {
 	view := &api.Cluster{
 		Meta: c.Meta, ID: c.ID, Epoch: c.Epoch, Pool: c.Pool, AddrCursor: c.AddrCursor, Return: c.Return, LeaseTimeout: c.LeaseTimeout,
-		Authority: authorityView(c.Authority), CertificateLife: c.CertificateLife,
+		Authority: authorityView(c.Authority), CertificateLife: c.CertificateLife, Distrust: c.Distrust,
 		TunnelEpoch: c.TunnelEpoch, TunnelStep: c.TunnelStep, Departing: c.Departing,
 	}
 	if c.HTTP != nil {

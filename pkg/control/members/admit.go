@@ -5,10 +5,8 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"crypto/subtle"
 	"fmt"
 	"net/netip"
-	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
@@ -16,9 +14,6 @@ import (
 	"github.com/orch-dev/orch/pkg/pki"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
-
-// rotatedKept is how many replaced tokens are remembered, to explain why they fail.
-const rotatedKept = 16
 
 // Admit makes a joining node a member, with the role of its token. A node may repeat the
 // call if it did not receive the answer.
@@ -109,7 +104,11 @@ func PlanAdmit(snap *api.Snapshot, node api.Node, role api.Role) ([]api.Change, 
 		}
 		member = *old
 	}
-	return []api.Change{{Node: withMachine(member, &node)}}, nil
+	var err error
+	if member.WasManager, err = pastOf(snap, &node); err != nil {
+		return nil, err
+	}
+	return append([]api.Change{{Node: withMachine(member, &node)}}, api.RemovedNodes.Delete(snap, string(node.ID))...), nil
 }
 
 // withMachine returns a member with the fields that a joining node may set. All other fields are the managers'. Tunnel keys
@@ -122,6 +121,30 @@ func withMachine(member api.Node, joining *api.Node) *api.Node {
 		member.Info.Encryption = &api.Encryption{Lacks: reported.Lacks}
 	}
 	return &member
+}
+
+// pastOf returns what is known of a joining node's earlier roles. It refuses a node that was removed as compromised.
+func pastOf(snap *api.Snapshot, node *api.Node) (api.ManagerPast, error) {
+	if old := snap.Nodes[node.ID]; old != nil {
+		return old.WasManager, nil
+	}
+	removed, err := api.RemovedNodes.All(snap)
+	if err != nil {
+		return "", err
+	}
+	if same := removed[string(node.ID)]; same != nil {
+		if same.BreakIn != nil {
+			return "", api.Errorf(api.CodeDenied, "this node was removed after a break-in: install the machine anew, and join it then")
+		}
+		return same.WasManager, nil
+	}
+	for _, former := range removed {
+		hasOldKeys := former.WasManager != api.PastWorkerOnly && former.BreakIn == nil
+		if former.Hostname == node.Hostname && hasOldKeys { // the machine may be the same
+			return api.PastUnknown, nil
+		}
+	}
+	return api.PastWorkerOnly, nil
 }
 
 // AddToGroup adds an admitted manager to the Raft group. The node calls it after Admit, once
@@ -180,68 +203,4 @@ func (s *Server) sign(ctx context.Context, cluster *api.Cluster, request []byte,
 		return nil, err
 	}
 	return s.Sign(ctx, issuer, request, id)
-}
-
-// roleOf returns the role that belongs to a join token's secret.
-func roleOf(cluster *api.Cluster, secret string) (api.Role, error) {
-	worker := subtle.ConstantTimeCompare([]byte(secret), []byte(cluster.WorkerToken))
-	manager := subtle.ConstantTimeCompare([]byte(secret), []byte(cluster.ManagerToken))
-	switch {
-	case secret == "":
-	case manager == 1:
-		return api.RoleManager, nil
-	case worker == 1:
-		return api.RoleWorker, nil
-	}
-	digest := sha256.Sum256([]byte(secret))
-	if slices.ContainsFunc(cluster.RotatedTokens, func(old []byte) bool { return bytes.Equal(old, digest[:]) }) {
-		return "", api.Errorf(api.CodeDenied,
-			"the join token is no longer valid: it was replaced with `orch join-token --rotate`; get the new one with `orch join-token worker|manager` on a manager")
-	}
-	return "", api.Errorf(api.CodeDenied,
-		"the join token is wrong: this cluster never had it; get a valid one with `orch join-token worker|manager` on a manager")
-}
-
-// JoinTokens returns the tokens to join the cluster through this manager, which is the leader.
-func (s *Server) JoinTokens(context.Context, *api.Empty) (*api.JoinTokens, error) {
-	snap := s.Replica.Snapshot()
-	if snap.Cluster == nil || snap.Nodes[s.Node] == nil {
-		return nil, feature.NoState()
-	}
-	// The token names the authority of this manager's certificate, which may still be the old one.
-	authority := &snap.Cluster.Authority
-	if next := snap.Cluster.Issuer(); snap.Nodes[s.Node].Info.Issuer == next.ID() {
-		authority = next
-	}
-	token := pki.Token{Digest: pki.DigestOf(authority.Certificate), Addr: snap.Nodes[s.Node].APIAddr()}
-	worker, manager := token, token
-	worker.Role, worker.Secret = api.RoleWorker, snap.Cluster.WorkerToken
-	manager.Role, manager.Secret = api.RoleManager, snap.Cluster.ManagerToken
-	return &api.JoinTokens{Worker: worker.String(), Manager: manager.String()}, nil
-}
-
-// RotateToken replaces the join token of a role. The old token becomes invalid; nodes that
-// joined with it stay.
-func (s *Server) RotateToken(ctx context.Context, req *api.RotateTokenRequest) (*api.JoinTokens, error) {
-	secret := api.NewID(s.Rand)
-	err := s.ChangeCluster(ctx, func(_ *api.Snapshot, next *api.Cluster) error {
-		var token *string
-		switch req.Role {
-		case api.RoleWorker:
-			token = &next.WorkerToken
-		case api.RoleManager:
-			token = &next.ManagerToken
-		default:
-			return api.Errorf(api.CodeInvalid, "unknown role %q: use worker or manager", req.Role)
-		}
-		old := sha256.Sum256([]byte(*token))
-		next.RotatedTokens = append([][]byte{old[:]}, next.RotatedTokens[:min(len(next.RotatedTokens), rotatedKept-1)]...)
-		*token = secret
-		return nil
-	})
-	if err != nil {
-		return nil, err
-	}
-	s.Log.Info("join token rotated", "role", req.Role)
-	return s.JoinTokens(ctx, &api.Empty{})
 }

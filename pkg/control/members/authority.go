@@ -8,6 +8,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/pki"
+	"github.com/orch-dev/orch/pkg/rpc"
 )
 
 // maxGrace is the longest time to wait for nodes that are down. By then their certificates
@@ -38,6 +39,7 @@ func (s *Server) Authority(context.Context, *api.Empty) (*api.AuthorityStatus, e
 		return status, nil
 	}
 	status.Next, status.Started, status.Until = rotation.Next.Certificate, rotation.Started, rotation.Until
+	status.Urgent = rotation.Urgency != nil
 	for _, u := range snap.Cluster.UnrenewedUsers() {
 		status.Users = append(status.Users, u.Name)
 	}
@@ -50,17 +52,31 @@ func (s *Server) RotateAuthority(ctx context.Context, req *api.RotateAuthorityRe
 	if req.Grace < 0 || req.Grace > maxGrace {
 		return nil, api.Errorf(api.CodeInvalid, "a grace period of %v: give 0s to %v", req.Grace, maxGrace)
 	}
-	if err := s.ChangeCluster(ctx, func(_ *api.Snapshot, next *api.Cluster) (err error) {
+	if req.Grace == 0 {
+		return s.rotateUrgently(ctx, req)
+	}
+	err := s.ChangeCluster(ctx, func(_ *api.Snapshot, next *api.Cluster) error {
 		if next.Rotation != nil {
-			return api.Errorf(api.CodeConflict, "the authority is already being replaced, since %s: see `orch ca`; `orch ca finish` does not wait for the remaining nodes", next.Rotation.Started.Format(time.RFC3339))
+			return alreadyRotating(next.Rotation)
 		}
-		next.Rotation, err = s.rotation(next, req)
-		return err
-	}); err != nil {
+		rotation, err := s.rotation(next, req)
+		if err != nil {
+			return err
+		}
+		rotation.OldWorkerToken, rotation.OldManagerToken = next.WorkerToken, next.ManagerToken
+		next.WorkerToken, next.ManagerToken = api.NewID(s.Rand), api.NewID(s.Rand)
+		next.Rotation = rotation
+		next.Distrust = nil // an earlier external authority may return
+		return nil
+	})
+	if err != nil {
 		return nil, err
 	}
-	s.Log.Info("replacing the cluster's authority")
 	return s.Authority(ctx, &api.Empty{})
+}
+
+func alreadyRotating(r *api.Rotation) error {
+	return api.Errorf(api.CodeConflict, "the authority is already being replaced, since %s: see `orch ca`; `orch ca finish` does not wait for the remaining nodes", r.Started.Format(time.RFC3339))
 }
 
 // rotation returns the next authority, new or named by the request, signed by the present one.
@@ -124,11 +140,14 @@ func (s *Server) FinishRotation(ctx context.Context, _ *api.Empty) (*api.Authori
 		if n := snap.Nodes[s.Node]; n == nil || n.Info.Issuer != next.Issuer().ID() {
 			return api.Errorf(api.CodeConflict, "the leader does not have a certificate of the new authority yet: try again in a moment")
 		}
+		proof := rpc.ProofOf(ctx)
 		*next = *next.Rotated()
+		if next.Distrust.Refuses(proof) { // the caller's open connection has to carry the response
+			next.Distrust.Spared = []api.Fingerprint{proof.Certificate}
+		}
 		return nil
 	}); err != nil {
 		return nil, err
 	}
-	s.Log.Info("dropped the cluster's old authority")
 	return s.Authority(ctx, &api.Empty{})
 }

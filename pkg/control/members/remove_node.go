@@ -80,6 +80,45 @@ func (s *Server) remove(ctx context.Context, node *api.Node, fate api.VolumeFate
 	return s.removeFromGroup(ctx, node)
 }
 
+// LockOut commits an edit that removes nodes, and takes them out of the Raft group. A node may be removed already.
+// When LockOut succeeds, these nodes receive no later change.
+func (s *Server) LockOut(ctx context.Context, nodes []*api.Node, edit change.Edit) error {
+	s.removing.Lock()
+	defer s.removing.Unlock()
+	if err := s.MayLoseAll(nodes); err != nil {
+		return err
+	}
+	if _, err := s.Manager.Plan(s.Replica.Snapshot(), edit); err != nil {
+		return err // before leadership is transferred in vain
+	}
+	for _, node := range nodes {
+		if err := s.transferFrom(ctx, node); err != nil {
+			return err
+		}
+	}
+	if _, err := feature.Commit(feature.WithCall(ctx, feature.Call{}), s.Manager, edit, noResult); err != nil {
+		return err
+	}
+	for _, node := range nodes {
+		if err := s.removeFromGroup(ctx, node); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// MayLoseAll refuses to remove nodes, one after the other, if the managers would have no quorum at some step.
+func (s *Server) MayLoseAll(nodes []*api.Node) error {
+	snap := s.Replica.Snapshot()
+	for _, node := range nodes {
+		if err := s.mayLoseIn(snap, node); err != nil {
+			return err
+		}
+		snap = snap.With([]api.Change{{Node: node, Delete: true}})
+	}
+	return nil
+}
+
 // removeFromGroup removes a former manager from the Raft group. If that fails, the leader
 // retries it: see leader.Group.
 func (s *Server) removeFromGroup(ctx context.Context, node *api.Node) error {
@@ -136,11 +175,13 @@ func (s *Server) transferFrom(ctx context.Context, node *api.Node) error {
 // mayLose refuses to remove or demote a manager if the others would have no quorum. The
 // caller holds s.removing until the state is changed. Otherwise two managers could be
 // removed at the same time, although the cluster can lose only one.
-func (s *Server) mayLose(node *api.Node) error {
+func (s *Server) mayLose(node *api.Node) error { return s.mayLoseIn(s.Replica.Snapshot(), node) }
+
+func (s *Server) mayLoseIn(snap *api.Snapshot, node *api.Node) error {
 	if node.Role != api.RoleManager {
 		return nil
 	}
-	rest := find.ManagersBut(s.Replica.Snapshot(), node.ID)
+	rest := find.ManagersBut(snap, node.ID)
 	if len(rest) == 0 {
 		return api.Errorf(api.CodeConflict,
 			"%s is the only manager, and the cluster cannot run without one: promote another node first (`orch node promote`), or end the cluster with `orch leave --force` on each node", node.Hostname)

@@ -37,7 +37,7 @@ func (s *Server) AddUser(ctx context.Context, req *api.AddUserRequest) (*api.Use
 		return nil, err
 	}
 	user.Expires = ends
-	access, err := feature.Respond(ctx, s.Manager, feature.ClusterWrite(ctx, func(snap *api.Snapshot, next *api.Cluster) (_ *api.UserAccess, err error) {
+	return feature.Respond(ctx, s.Manager, feature.ClusterWrite(ctx, func(snap *api.Snapshot, next *api.Cluster) (_ *api.UserAccess, err error) {
 		user.Role, user.Scope = req.Role, req.Scope // a renewal keeps those of the newest state
 		if next.Users, err = withUser(next.Users, &user, req.Renew); err != nil {
 			return nil, err
@@ -49,10 +49,6 @@ func (s *Server) AddUser(ctx context.Context, req *api.AddUserRequest) (*api.Use
 		access.Warnings = feature.FormatWarnings(snap, api.Change{Cluster: next})
 		return access, cmp.Or(checkNewStacks(snap, &user), api.NeedUpgrade(snap.Managers(), api.FeatureDeployers))
 	}))
-	if err == nil {
-		s.Log.Info("user added", "name", user.Name, "role", user.Role, "renewed", req.Renew)
-	}
-	return access, err
 }
 
 // certifyUser is Certify for a user. It also returns when the certificate ends.
@@ -129,7 +125,7 @@ func checkNewStacks(snap *api.Snapshot, deployer *api.User) error {
 
 // UpdateUser changes the stacks and the grants of a deployer.
 func (s *Server) UpdateUser(ctx context.Context, req *api.UpdateUserRequest) (*api.User, error) {
-	user, err := feature.Respond(ctx, s.Manager, feature.ClusterWrite(ctx, func(snap *api.Snapshot, next *api.Cluster) (*api.User, error) {
+	return feature.Respond(ctx, s.Manager, feature.ClusterWrite(ctx, func(snap *api.Snapshot, next *api.Cluster) (*api.User, error) {
 		at := slices.IndexFunc(next.Users, func(u api.User) bool { return u.Name == req.Name })
 		if at < 0 {
 			return nil, noUser(req.Name)
@@ -145,11 +141,6 @@ func (s *Server) UpdateUser(ctx context.Context, req *api.UpdateUserRequest) (*a
 		next.Users[at] = user
 		return &user, cmp.Or(noStack, noGrant, user.Scope.Validate(), checkNewStacks(snap, &user))
 	}))
-	if err != nil {
-		return nil, err
-	}
-	s.Log.Info("user updated", "name", user.Name, "stacks", user.Scope.Stacks, "grants", user.Scope.Grants)
-	return user, nil
 }
 
 // edited returns a sorted copy of a user's list with some entries added and others removed.
@@ -180,10 +171,12 @@ func (s *Server) renewUser(ctx context.Context, id api.NodeID, request []byte) (
 		if user == nil {
 			return nil, feature.RemovedUser()
 		}
-		if gain := ends.Sub(cmp.Or(user.RenewedUntil, user.Expires)); user.Issuer == issuer && gain < ends.Sub(s.Now())/10 {
+		next := *snap.Cluster
+		confirmed := confirmAdmin(ctx, &next)
+		gainsLittle := ends.Sub(cmp.Or(user.RenewedUntil, user.Expires)) < ends.Sub(s.Now())/10
+		if !confirmed && user.Issuer == issuer && gainsLittle {
 			return nil, nil
 		}
-		next := *snap.Cluster
 		next.Users = slices.Clone(next.Users)
 		next.User(id).Issuer, next.User(id).RenewedUntil = issuer, ends
 		return []api.Change{{Cluster: &next}}, nil
@@ -205,8 +198,5 @@ func (s *Server) RemoveUser(ctx context.Context, req *api.RemoveUserRequest) (*a
 		next.Users = slices.Delete(slices.Clone(next.Users), i, i+1)
 		return nil
 	})
-	if err == nil {
-		s.Log.Info("user removed", "name", req.Name)
-	}
 	return &api.Empty{}, err
 }

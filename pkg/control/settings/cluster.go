@@ -149,7 +149,7 @@ func (s *Server) RotateGossipKey(ctx context.Context, _ *api.Empty) (*api.Empty,
 		if snap.Cluster.GossipStep() != "" {
 			return nil, nil, api.Errorf(api.CodeConflict, "the gossip key is already being replaced: `orch cluster inspect` shows the progress")
 		}
-		return leader.BeginGossipKey(snap, api.NewGossipKey(s.Rand)), &api.Empty{}, nil
+		return leader.BeginGossipKey(snap, api.NewGossipKey(s.Rand), s.Timestamp()), &api.Empty{}, nil
 	})
 	return &api.Empty{}, err
 }

@@ -40,6 +40,7 @@ func New(cfg Config) feature.Feature {
 		Plan:         planHolds,
 		Problems:     problems,
 		Gauges:       gauges,
+		Exposed:      exposed,
 		Explain:      explain,
 		Facts:        addFacts,
 		ServeManager: func(mux *rpc.Mux, m *feature.Manager) { on(m).serve(mux) },

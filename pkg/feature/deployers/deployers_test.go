@@ -51,7 +51,7 @@ func judgeWith(grants ...api.Grant) *judge {
 // refused has the procedures that other users may call, and deployers may not.
 const refused = `
 	ClusterSettings UpdateCluster RotateGossipKey UnlockKey Backup BackupKey Authority RotateAuthority FinishRotation
-	Users AddUser UpdateUser RemoveUser UILink Admit JoinTokens RotateToken Nodes UpdateNode RemoveNode Rebalance
+	Users AddUser UpdateUser RemoveUser UILink Admit JoinTokens RotateToken Nodes UpdateNode RemoveNode BreakIn EndBreakIn Rebalance
 	RetryCertificate ReplaceCertificates CertificateReplacement CreateNetwork RemoveNetwork CreateFile RemoveFile ImageBuilt PruneImages Builder DockerChange
 	Volumes ForgetVolume RemoveVolume Unmirror ExpireBackups VolumeBackups BackUpVolume VerifyBackup CancelCall StartTransfer WatchTransfer CancelTransfer
 	Stores CreateStore UpdateStore StoreKey RemoveStore NotifyTargets AddNotify RemoveNotify TestNotify

@@ -25,8 +25,9 @@ func New(cfg Config) feature.Feature {
 	mismatches := new(mismatchFinder)
 	replacements := new(replacementFinder)
 	return feature.Feature{
-		Name:  "front door",
-		Check: check,
+		Name:    "front door",
+		Exposed: exposed,
+		Check:   check,
 		Plan: func(snap *api.Snapshot, now time.Time, newID func() string) ([]api.Change, time.Time) {
 			return append(planService(snap, newID, now), forgetRemovedProxies(snap)...), time.Time{}
 		},

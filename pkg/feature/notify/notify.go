@@ -46,6 +46,7 @@ func New(cfg Config) feature.Feature {
 		Name:     "notifications",
 		Check:    tellLapses,
 		Problems: problems,
+		Exposed:  exposed,
 		ServeManager: func(mux *rpc.Mux, m *feature.Manager) {
 			s := server{m, cfg.Send}
 			rpc.Serve(mux, api.CallNotifyTargets, s.list)

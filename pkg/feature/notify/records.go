@@ -3,6 +3,7 @@ package notify
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -166,4 +167,13 @@ func problems(snap *api.Snapshot, _ time.Time) (found []api.Problem) {
 		}
 	}
 	return found
+}
+
+// exposed returns the step for the targets' URLs and passwords after a break-in. Only managers have them.
+func exposed(snap *api.Snapshot, role api.Role) []string {
+	names := api.SortedKeys(targetRecords.Encoded(snap))
+	if role != api.RoleManager || len(names) == 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("Revoke the URLs and mail passwords of the notification targets %s. Then run `orch notify add --replace NAME URL`", strings.Join(names, ", "))}
 }

@@ -51,7 +51,7 @@ func init() {
 	for _, path := range []string{
 		// Viewers may not make these reads, but their responses have no key.
 		api.CallSurvey.Path, api.CallRestored.Path, api.CallMayRepeat.Path, api.CallUsers.Path, api.CallImageOffer.Path,
-		api.CallPlan.Path, api.CallPlanRollBack.Path, api.CallPlanReboots.Path, api.CallAskBypassed.Path,
+		api.CallPlan.Path, api.CallPlanRollBack.Path, api.CallPlanReboots.Path, api.CallBreakIn.Path, api.CallAskBypassed.Path,
 		// Commands on a worker ask their own node for these.
 		api.CallDiagnose.Path, api.CallBypassed.Path, api.CallNetFrontends.Path, api.CallNetFlows.Path, api.CallNetDrops.Path, api.CallNetTrace.Path,
 		// A manager has the leader find the task for a recorded call of Attach.
@@ -65,6 +65,7 @@ func sumUpMembers() {
 	plain(Access, api.CallInit.Path, api.CallJoin.Path, api.CallUnlock.Path, api.CallRestore.Path, api.CallRestoreFromStore.Path,
 		api.CallLeave.Path, api.CallRecover.Path, api.CallRotateGossipKey.Path, api.CallFinishRotation.Path)
 	unary(api.CallAdmit, func(r *api.AdmitRequest) summary { return of(Access, r.Node.Hostname, r.Node.Addr.String()) })
+	unary(api.CallEndBreakIn, func(r *api.BreakInRequest) summary { return of(Access, strings.Join(r.Nodes, ", "), given(r, "nodes")) })
 	unary(api.CallRemoveNode, func(r *api.RemoveNodeRequest) summary { return of(Access, r.Node, given(r, "node")) })
 	unary(api.CallUpdateNode, func(r *api.UpdateNodeRequest) summary {
 		labels := named("labels", strings.Join(slices.Concat(api.SortedKeys(r.AddLabels), r.RemoveLabels), " "))

@@ -66,6 +66,9 @@ func (s *Saved) Prepare(ctx context.Context, stores backups.Config, req *api.Res
 	if err == nil { // a state of version 0.5 has no homes, and its nodes are about to be removed
 		err = amend(s.Store, func(snap *api.Snapshot) ([]api.Change, error) { return database.PlanHomes(snap), nil })
 	}
+	if err == nil {
+		err = amend(s.Store, planUnknownPasts)
+	}
 	s.whole = s.Snapshot()
 	s.rehearsal = req.Rehearse || s.whole.IsRehearsal()
 	if err == nil && s.rehearsal {
@@ -117,11 +120,19 @@ func (s Survivor) AwaitReady(ctx context.Context) {
 
 // planWithout removes nodes. Tasks then wait for the volumes of these nodes.
 func planWithout(snap *api.Snapshot, nodes []*api.Node) []api.Change {
-	changes := volume.PlanRecord(snap)
-	for _, n := range nodes {
-		changes = append(changes, api.Change{Node: n, Delete: true})
+	return append(volume.PlanRecord(snap), snap.RemoveNodes(time.Now().UTC(), nodes...)...)
+}
+
+// planUnknownPasts forgets which nodes have only been workers. They may have been managers after the backup.
+func planUnknownPasts(snap *api.Snapshot) (changes []api.Change, _ error) {
+	for _, n := range api.Sorted(snap.Nodes) {
+		if n.WasManager == api.PastWorkerOnly {
+			next := *n
+			next.WasManager = api.PastUnknown
+			changes = append(changes, api.Change{Node: &next})
+		}
 	}
-	return changes
+	return changes, nil
 }
 
 // amend applies changes to a saved state.

@@ -139,6 +139,35 @@ func (c *Daemon) SSH() map[string]string {
 	return c.opened.Access.SSH
 }
 
+// HasStoredContext reports whether the client uses a context of the user's home directory.
+func (c *Daemon) HasStoredContext() bool {
+	return c.opened != nil && c.opened.Name != contexts.FromVariable
+}
+
+// Avoid makes later calls use managers other than these nodes. It has no effect on a daemon of this machine.
+func (c *Daemon) Avoid(nodes []api.NodeID) error {
+	if c.opened == nil {
+		return nil
+	}
+	err := c.opened.Avoid(nodes)
+	c.client = c.opened.Client.Client
+	return err
+}
+
+// KeepAccess gets the user a certificate of the cluster's next authority, and uses it for later calls.
+// It has no effect on a daemon of this machine.
+func (c *Daemon) KeepAccess(cmd *cobra.Command) error {
+	if c.opened == nil {
+		return nil
+	}
+	file, err := c.opened.SwitchAuthority(cmd.Context())
+	c.client = c.opened.Client.Client
+	if file != "" {
+		fmt.Fprintf(cmd.ErrOrStderr(), "The access file in %s ends with the old CA. Your new one is %s.\n", contexts.Variable, file)
+	}
+	return err
+}
+
 // close stores the cluster's current managers in the context, and renews its certificate if that is due. It also
 // runs after a command that ends by an interrupt.
 func (c *Daemon) close(ctx context.Context, errOut io.Writer) {

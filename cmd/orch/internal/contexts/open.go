@@ -3,6 +3,7 @@ package contexts
 import (
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"fmt"
 	"os"
 	"reflect"
@@ -21,6 +22,8 @@ type Opened struct {
 	own      *pki.Credentials
 	Client   *rpc.UserClient
 	tunnel   *tunnel // nil without ssh
+	avoided  []api.NodeID
+	written  string // the access file that replaces Variable
 }
 
 // Renew stores a new certificate in the context if that is due, or if the cluster's certificate
@@ -34,24 +37,98 @@ func (o *Opened) Renew(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
+	next, err := o.renewed(ctx)
+	if err != nil {
+		return err
+	}
+	return o.store(next)
+}
+
+// renewed returns the access with a new key and its certificate.
+func (o *Opened) renewed(ctx context.Context) (*Access, error) {
 	next := *o.Access
 	var err error
 	if next.Key, err = pki.NewKey(rand.Reader); err != nil {
-		return err
+		return nil, err
 	}
 	request, err := pki.Request(next.Key)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	issued, err := rpc.Do(ctx, o.Client.Client, api.CallRenew, &api.RenewRequest{Request: request})
 	if err != nil {
-		return fmt.Errorf("renew the certificate of context %s: %w", o.Name, err)
+		return nil, fmt.Errorf("renew the certificate of context %s: %w", o.Name, err)
 	}
 	next.Certificate = *issued
-	if _, err := next.credentials(); err != nil {
+	_, err = next.credentials()
+	return &next, err
+}
+
+func (o *Opened) store(next *Access) error {
+	return o.update(func(r *Access) { r.Key, r.Certificate = next.Key, next.Certificate })
+}
+
+// SwitchAuthority stores a certificate of the cluster's next authority, and gives o a client with it. A variable
+// cannot be changed, so its access goes into a new file of the working directory, whose name is returned.
+func (o *Opened) SwitchAuthority(ctx context.Context) (file string, _ error) {
+	next, err := o.renewed(ctx)
+	if err != nil {
+		return "", err
+	}
+	if o.contexts == nil {
+		file, err = o.writeFile(next)
+	} else {
+		err = o.store(next)
+	}
+	if err != nil {
+		return "", err
+	}
+	if err := o.reconnect(next); err != nil {
+		return file, err
+	}
+	_, err = o.renewed(ctx) // see api.RotateAuthorityRequest.AwaitAdmin
+	return file, err
+}
+
+// writeFile writes the access file of this command. It returns the file's name only the first time.
+func (o *Opened) writeFile(next *Access) (created string, _ error) {
+	data, err := json.MarshalIndent(next, "", "  ")
+	if err != nil {
+		return "", err
+	}
+	if o.written == "" {
+		created = fmt.Sprintf("%s-%s.orch", next.User.Name, time.Now().Format("20060102-150405"))
+		o.written = created
+	}
+	return created, WriteFile(o.written, data)
+}
+
+// Avoid gives o a client that uses none of these nodes.
+func (o *Opened) Avoid(nodes []api.NodeID) error {
+	o.avoided = nodes
+	return o.reconnect(o.Access)
+}
+
+// reconnect replaces the client by one with this access. The new client also knows the managers that the old one has learned.
+func (o *Opened) reconnect(access *Access) error {
+	own, err := access.credentials()
+	if err != nil {
 		return err
 	}
-	return o.update(func(r *Access) { r.Key, r.Certificate = next.Key, next.Certificate })
+	o.LearnManagers()
+	next := *access
+	if named := o.Client.Managers(); len(named) > 0 {
+		next.learn(named)
+	}
+	client := rpc.NewUserClient(own, next.Managers)
+	client.Advice = o.Client.Advice
+	client.Avoid(o.avoided)
+	if o.tunnel != nil {
+		client.UseTunnel(o.tunnel.dial)
+	}
+	o.Client.Close()
+	o.Access, o.own, o.Client = &next, own, client
+	return nil
 }
 
 // LearnManagers stores the managers that the cluster's responses have named. A context that cannot be written
