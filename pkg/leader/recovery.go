@@ -24,7 +24,8 @@ func PlanAlone(snap *api.Snapshot, self *api.Node, epoch uint64, now time.Time) 
 			lost = append(lost, n)
 		}
 	}
-	changes = append(changes, snap.RemoveNodes(now, lost...)...)
+	readmitted := api.RemovedNodes.Delete(snap, string(self.ID)) // the log of self may have its own removal
+	changes = slices.Concat(changes, readmitted, snap.With(readmitted).RemoveNodes(now, lost...))
 	next := *self
 	if now := snap.Nodes[self.ID]; now != nil {
 		next.Meta, next.State, next.Labels, next.Availability, next.Key = now.Meta, now.State, now.Labels, now.Availability, now.Key

@@ -76,3 +76,18 @@ func TestPlanAloneKeepsGossipKey(t *testing.T) {
 		}
 	}
 }
+
+// A manager may be recovered by force after its own removal. With the record of that, new managers would refuse its
+// Raft, and all nodes its mirrors.
+func TestPlanAloneForgetsItsOwnRemoval(t *testing.T) {
+	self := &api.Node{ID: "m", Hostname: "m", Role: api.RoleManager}
+	snap := (&api.Snapshot{}).With([]api.Change{{Cluster: &api.Cluster{FounderFormat: api.NewestFormat}}, {Node: self}})
+	snap = snap.With(snap.RemoveNodes(at(0), self))
+	if len(api.RemovedNodes.Encoded(snap)) != 1 {
+		t.Fatal("the removal has no record")
+	}
+	snap = snap.With(PlanAlone(snap, self, 1, at(0)))
+	if records := api.RemovedNodes.Encoded(snap); len(records) > 0 {
+		t.Errorf("the only manager counts as removed: %v", api.SortedKeys(records))
+	}
+}
