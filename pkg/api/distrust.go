@@ -59,12 +59,14 @@ func (d *Distrust) Refuses(p Proof) bool {
 	return slices.Contains(d.Authorities, p.Signer) || slices.Contains(d.Authorities, p.Root)
 }
 
-// Urgency is the part of a rotation whose old authority may be in an intruder's hands. Such a rotation waits
-// neither for nodes that are down nor for other users: Distrust has locked them out already.
+// Urgency is the part of a rotation whose old authority may be in an intruder's hands. Such a rotation does not wait
+// for other users, nor for the nodes that did not answer at its start: Distrust has locked them out already.
 type Urgency struct {
 	// Admin has started the rotation, and has not shown a certificate of the next authority yet. Empty: no user is awaited.
 	Admin NodeID `json:"admin,omitempty"`
-	// WorkersUntil is the deadline for workers that are ready. It is zero until all managers have renewed.
+	// Answered are the nodes whose certificates Distrust spares, sorted. Some may count as down, for example after a recovery.
+	Answered []NodeID `json:"answered,omitempty"`
+	// WorkersUntil is the deadline for workers, and for managers that are down. It is zero until all ready managers have renewed.
 	WorkersUntil time.Time `json:"workersUntil,omitzero"`
 }
 

@@ -10,6 +10,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -303,5 +304,84 @@ func TestIdleConnectionOfARemovedManagerEnds(t *testing.T) {
 	_ = idle.SetReadDeadline(time.Now().Add(patience))
 	if _, err := idle.Read(make([]byte, 1)); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("a read of the connection: %v", err)
+	}
+}
+
+// noteRenewal records that managers have reported a certificate of the next authority.
+func (g *group) noteRenewal(t *testing.T, managers ...*peer) {
+	t.Helper()
+	g.commit(t, func(snap *api.Snapshot) (changes []api.Change) {
+		for _, p := range managers {
+			next := *snap.Nodes[p.node.ID]
+			next.Info.Issuer = snap.Cluster.Issuer().ID()
+			changes = append(changes, api.Change{Node: &next})
+		}
+		return changes
+	})
+}
+
+// The end of a rotation closes the Raft connections of the managers that have not renewed.
+func TestFinishKeepsTheQuorum(t *testing.T) {
+	g := newGroup(t, 3)
+	m, followers := g.leader(t), g.followers(t)
+	must(m.Members.RotateAuthority(deadline(t), &api.RotateAuthorityRequest{Grace: time.Hour}))
+	g.noteRenewal(t, m)
+	_, err := m.Members.FinishRotation(deadline(t), &api.Empty{})
+	if err == nil || !strings.Contains(err.Error(), "m1, m2") || m.Replica.Snapshot().Cluster.Rotation == nil {
+		t.Fatalf("only the leader has renewed: %v", err)
+	}
+	g.noteRenewal(t, followers[0])
+	if _, err := m.Members.FinishRotation(deadline(t), &api.Empty{}); err != nil {
+		t.Errorf("two of three managers have renewed: %v", err)
+	}
+}
+
+// After a recovery or a restore, a worker may answer before it has reported to the new leader. The plan does not name
+// such a worker as lost, so it must get its time to renew.
+func TestUrgentRotationAwaitsADownNodeThatHasAnswered(t *testing.T) {
+	g := newGroup(t, 1)
+	m, worker := g.leader(t), g.start(t, api.RoleWorker)
+	g.mu.Lock()
+	g.all = g.all[:1] // the worker does not report
+	g.mu.Unlock()
+	worker.node.State = api.NodeDown
+	g.commit(t, func(*api.Snapshot) []api.Change { return []api.Change{{Node: worker.node}} })
+	must(m.Members.RotateAuthority(deadline(t), &api.RotateAuthorityRequest{}))
+	g.noteRenewal(t, m)
+	until(t, "the leader has decided about the worker", func() error {
+		rotation := m.Replica.Snapshot().Cluster.Rotation
+		if rotation == nil {
+			t.Fatal("the rotation has ended without the worker")
+		}
+		if rotation.Urgency.WorkersUntil.IsZero() {
+			return errBehind
+		}
+		return nil
+	})
+}
+
+// The roll call may wait for a silent node. Another node's renewal in that time must not lock that node out.
+func TestRollCallHasTheLatestCertificate(t *testing.T) {
+	g := newGroup(t, 1)
+	m := g.leader(t)
+	id := pki.Identity{Cluster: g.cluster.ID, Role: api.RoleWorker, Node: api.NodeID(newID())}
+	first, second := signedBy(g.cluster, id), signedBy(g.cluster, id)
+	var shown atomic.Bool
+	renewing := &rpc.Security{Now: time.Now, Credentials: func() *pki.Credentials {
+		if shown.Swap(true) {
+			return second
+		}
+		return first
+	}}
+	listener := must(net.Listen("tcp", "127.0.0.1:0"))
+	go func() { _ = rpc.NewServer(rpc.NewMux(), renewing, m.Log).ServePeers(t.Context(), listener, nil) }()
+	at := listener.Addr().(*net.TCPAddr).AddrPort()
+	worker := &api.Node{ID: id.Node, State: api.NodeReady, Addr: at.Addr(), APIPort: at.Port()}
+	silent := *m.node
+	silent.ID, silent.State = api.NodeID(newID()), api.NodeReady // another node answers at its address
+
+	roll := must(m.Members.CallRoll(deadline(t), []*api.Node{worker, &silent}, time.Second))
+	if want := api.FingerprintOf(second.Certificate.Leaf.Raw); len(roll) != 1 || roll[id.Node] != want {
+		t.Errorf("the roll is %v, and the worker has %s", roll, want)
 	}
 }

@@ -29,14 +29,17 @@ func endRotation(snap *api.Snapshot, now time.Time) []api.Change {
 	return []api.Change{{Cluster: snap.Cluster.Rotated()}}
 }
 
-// endUrgentRotation waits for the managers that are ready, and for a limited time for the admin and for ready workers.
-// The workers' time begins when the managers have renewed, because an external authority may not answer before.
+// endUrgentRotation waits for the managers that are ready. It waits for a limited time for the admin, and for the
+// other nodes that are ready or have answered. The time of these nodes begins when the ready managers have renewed,
+// because an external authority may not answer before.
 func endUrgentRotation(snap *api.Snapshot, now time.Time) []api.Change {
 	rotation := *snap.Cluster.Rotation
 	urgency := *rotation.Urgency
-	awaited := slices.DeleteFunc(snap.Unrenewed(), func(n *api.Node) bool { return n.State != api.NodeReady })
+	isAbsent := func(n *api.Node) bool { return n.State != api.NodeReady && !slices.Contains(urgency.Answered, n.ID) }
+	isReadyManager := func(n *api.Node) bool { return n.State == api.NodeReady && n.Role == api.RoleManager }
+	awaited := slices.DeleteFunc(snap.Unrenewed(), isAbsent)
 	switch {
-	case slices.ContainsFunc(awaited, func(n *api.Node) bool { return n.Role == api.RoleManager }):
+	case slices.ContainsFunc(awaited, isReadyManager):
 		return nil
 	case len(awaited) > 0 && urgency.WorkersUntil.IsZero():
 		urgency.WorkersUntil = now.Add(api.UrgentWorkersWait)

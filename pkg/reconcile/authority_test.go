@@ -53,7 +53,7 @@ func TestEndRotation(t *testing.T) {
 	}
 }
 
-// An urgent rotation waits for ready managers. It waits for a limited time for ready workers and for its admin.
+// An urgent rotation waits for ready managers. It waits for a limited time for the other nodes that can renew, and for its admin.
 func TestEndUrgentRotation(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	old, next := api.Authority{Certificate: []byte("old")}, api.Authority{Certificate: []byte("new")}
@@ -63,12 +63,13 @@ func TestEndUrgentRotation(t *testing.T) {
 		admin api.NodeID
 		ends  time.Duration
 	}{
-		"a node that is down": {late: api.Node{Role: api.RoleManager, State: api.NodeDown}},
-		"a ready worker":      {late: api.Node{Role: api.RoleWorker, State: api.NodeReady}, ends: api.UrgentWorkersWait},
-		"a ready manager":     {late: api.Node{Role: api.RoleManager, State: api.NodeReady}, ends: never},
-		"the admin":           {late: api.Node{State: api.NodeDown}, admin: "ada", ends: api.UrgentAdminWait},
+		"a node that is down":  {late: api.Node{Role: api.RoleManager, State: api.NodeDown}},
+		"a ready worker":       {late: api.Node{Role: api.RoleWorker, State: api.NodeReady}, ends: api.UrgentWorkersWait},
+		"a node that answered": {late: api.Node{ID: "late", Role: api.RoleManager, State: api.NodeDown}, ends: api.UrgentWorkersWait},
+		"a ready manager":      {late: api.Node{Role: api.RoleManager, State: api.NodeReady}, ends: never},
+		"the admin":            {late: api.Node{State: api.NodeDown}, admin: "ada", ends: api.UrgentAdminWait},
 	} {
-		rotation := &api.Rotation{Next: next, Until: now.Add(api.UrgentAdminWait), Urgency: &api.Urgency{Admin: tt.admin}}
+		rotation := &api.Rotation{Next: next, Until: now.Add(api.UrgentAdminWait), Urgency: &api.Urgency{Admin: tt.admin, Answered: []api.NodeID{"late"}}}
 		snap := &api.Snapshot{
 			Cluster: &api.Cluster{Authority: old, Rotation: rotation, Users: []api.User{{ID: "ada"}, {ID: "bob"}}},
 			Nodes:   map[api.NodeID]*api.Node{"late": &tt.late},

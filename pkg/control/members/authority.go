@@ -2,6 +2,8 @@ package members
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/acme/certs"
@@ -140,6 +142,11 @@ func (s *Server) FinishRotation(ctx context.Context, _ *api.Empty) (*api.Authori
 		if n := snap.Nodes[s.Node]; n == nil || n.Info.Issuer != next.Issuer().ID() {
 			return api.Errorf(api.CodeConflict, "the leader does not have a certificate of the new authority yet: try again in a moment")
 		}
+		unrenewed := s.neededAmong(snap, func(n *api.Node) bool { return n.Info.Issuer != next.Issuer().ID() })
+		if len(unrenewed) > 0 {
+			return api.Errorf(api.CodeConflict, "the managers %s do not have a certificate of the new authority yet, and the others would have no quorum: "+
+				"try again when `orch ca` no longer waits for them", strings.Join(unrenewed, ", "))
+		}
 		proof := rpc.ProofOf(ctx)
 		*next = *next.Rotated()
 		if next.Distrust.Refuses(proof) { // the caller's open connection has to carry the response
@@ -150,4 +157,25 @@ func (s *Server) FinishRotation(ctx context.Context, _ *api.Empty) (*api.Authori
 		return nil, err
 	}
 	return s.Authority(ctx, &api.Empty{})
+}
+
+// neededAmong returns the sorted names of the voting managers that would be locked out, if the rest has no quorum.
+// Otherwise it returns nil.
+func (s *Server) neededAmong(snap *api.Snapshot, isLockedOut func(*api.Node) bool) (names []string) {
+	group := s.Replica.Raft.Stats()
+	var voters int
+	for _, n := range snap.Managers() {
+		if !group.Votes(n.ID) {
+			continue
+		}
+		voters++
+		if isLockedOut(n) {
+			names = append(names, n.Hostname)
+		}
+	}
+	if voters-len(names) >= api.Quorum(voters) {
+		return nil
+	}
+	slices.Sort(names)
+	return names
 }

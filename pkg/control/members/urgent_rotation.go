@@ -2,6 +2,7 @@ package members
 
 import (
 	"context"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -44,6 +45,7 @@ func (s *Server) CallRoll(ctx context.Context, nodes []*api.Node, patience time.
 	}
 	patient, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
+	began := time.Now()
 	var asking sync.WaitGroup
 	for _, n := range nodes {
 		asking.Go(func() {
@@ -53,6 +55,13 @@ func (s *Server) CallRoll(ctx context.Context, nodes []*api.Node, patience time.
 		})
 	}
 	asking.Wait()
+	if patience > 0 && time.Since(began) > rollCallPause { // a node may have renewed its certificate during the wait
+		answered := slices.DeleteFunc(slices.Clone(nodes), func(n *api.Node) bool { return roll[n.ID] == "" })
+		for _, n := range answered {
+			asking.Go(func() { ask(n) })
+		}
+		asking.Wait()
+	}
 	return roll, ctx.Err()
 }
 
@@ -93,6 +102,7 @@ func (s *Server) BeginUrgentRotation(ctx context.Context, snap *api.Snapshot, ne
 	for _, id := range api.SortedKeys(roll) {
 		if snap.Nodes[id] != nil {
 			distrust.Spared = append(distrust.Spared, roll[id])
+			rotation.Urgency.Answered = append(rotation.Urgency.Answered, id)
 		}
 	}
 	if caller := rpc.CallerOf(ctx); caller.Role == api.RoleUser {
@@ -111,19 +121,11 @@ func (s *Server) BeginUrgentRotation(ctx context.Context, snap *api.Snapshot, ne
 
 // checkQuorumIn refuses a rotation that would lock out so many managers that the rest has no quorum.
 func (s *Server) checkQuorumIn(snap *api.Snapshot, roll Roll) error {
-	group := s.Replica.Raft.Stats()
-	var voters int
-	var silent []string
-	for _, n := range snap.Managers() {
-		if !group.Votes(n.ID) {
-			continue
-		}
-		voters++
-		if _, answered := roll[n.ID]; !answered {
-			silent = append(silent, n.Hostname)
-		}
-	}
-	if voters-len(silent) < api.Quorum(voters) {
+	silent := s.neededAmong(snap, func(n *api.Node) bool {
+		_, answered := roll[n.ID]
+		return !answered
+	})
+	if len(silent) > 0 {
 		return api.Errorf(api.CodeUnavailable, "the CA was not replaced: the leader cannot connect to the managers %s, and the others would have no quorum. Try again when they answer",
 			strings.Join(silent, ", "))
 	}
