@@ -38,7 +38,7 @@ type Proof struct {
 // Distrust names the authorities whose signature no longer counts, also on connections that are open.
 // It begins with an urgent rotation, or at the end of an ordinary one, and lasts until the next rotation.
 //
-// It lists what is refused, so a node with an old state never refuses a later authority.
+// Distrust lists the refused authorities, and not the trusted ones. So a node with an old state still accepts a newer authority.
 type Distrust struct {
 	Authorities []Fingerprint `json:"authorities"` // their keys
 	// Successor is the key of the authority that replaces them.

@@ -50,6 +50,15 @@ type BreakInState struct {
 	ExternalCA string `json:"externalCA,omitempty"`
 }
 
+// IsCompromised reports whether a node was removed after a break-in. s may be nil.
+func (s *Snapshot) IsCompromised(node NodeID) bool {
+	if s == nil || RemovedNodes.Encoded(s)[string(node)] == nil {
+		return false
+	}
+	removed, err := RemovedNodes.Get(s, string(node))
+	return err == nil && removed.BreakIn != nil
+}
+
 // Remembered returns the record for a node that is being removed.
 func (s *Snapshot) Remembered(n *Node, now time.Time) *RemovedNode {
 	removed := &RemovedNode{Hostname: n.Hostname, RemovedAt: now, WasManager: n.HasBeenManager()}
@@ -63,8 +72,8 @@ func (s *Snapshot) Remembered(n *Node, now time.Time) *RemovedNode {
 	return removed
 }
 
-// RemoveNodes returns the changes that delete nodes and remember them. A cluster that could still return to a version
-// without records keeps that way open, and remembers nothing.
+// RemoveNodes returns the changes that delete nodes and add them to RemovedNodes. It adds no record if that would raise
+// the stored format, because a plain removal must not prevent a downgrade.
 func (s *Snapshot) RemoveNodes(now time.Time, nodes ...*Node) (changes []Change) {
 	for _, n := range nodes {
 		changes = append(changes, Change{Node: n, Delete: true})

@@ -15,8 +15,8 @@ type standing struct {
 	member atomic.Pointer[member] // nil while the node runs no agent
 }
 
-// state returns the newest state that the node has, or nil. A manager's own replica has each change before the manager
-// can send it anywhere.
+// state returns the newest state that the node has, or nil. A manager looks at its replica too, because its agent's
+// view may lag. So the manager knows of a lock-out before it can send any later change.
 func (s *standing) state() *api.Snapshot {
 	m := s.member.Load()
 	if m == nil {
@@ -33,7 +33,7 @@ func (s *standing) state() *api.Snapshot {
 	return own
 }
 
-// inGroup reports whether this node is a manager whose Raft group has another node.
+// inGroup reports whether a node is in this manager's Raft group. It returns false on a worker.
 func (s *standing) inGroup(node api.NodeID) bool {
 	m := s.member.Load()
 	if m == nil {

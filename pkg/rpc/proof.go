@@ -69,7 +69,8 @@ func (s *Security) checkForwarded(w http.ResponseWriter, r *http.Request, caller
 	return checked, r.WithContext(context.WithValue(r.Context(), proofKey{}, proof)), nil
 }
 
-// checkedWriter keeps new secrets from a forwarded call that has begun before its certificate ceased to count.
+// checkedWriter fails once the cluster distrusts the caller's certificate. So a forwarded call that is already running
+// gets no new secrets.
 type checkedWriter struct {
 	http.ResponseWriter
 	sec   *Security

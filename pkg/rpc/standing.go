@@ -10,9 +10,9 @@ import (
 	"github.com/orch-dev/orch/pkg/pki"
 )
 
-// A certificate says what its owner was at its issue. The functions in this file ask the cluster's state whether it
-// still counts. They do so at the handshake and at each read and write, so a connection carries nothing that is
-// newer than its refusal.
+// A certificate stays valid after its node was removed or its CA was replaced. The functions in this file look up
+// both in the cluster's state, at the handshake and at each read and write. So an open connection cannot carry a
+// secret that was made after its peer was locked out.
 
 var (
 	errDistrusted = errors.New("its certificate is from a CA that the cluster has replaced")
@@ -34,8 +34,8 @@ type remote struct {
 	proof    api.Proof
 	expires  time.Time
 	protocol string
-	// visitor is set for a removed node's new connection to the API. Each of its calls is refused with the reason,
-	// and the node learns of its removal that way.
+	// visitor is set if a compromised node has connected to the API after its removal. The connection stays open, but
+	// each call is refused with the reason. The node learns of its removal that way.
 	visitor bool
 }
 
@@ -53,7 +53,7 @@ func remoteIn(state *tls.ConnectionState) *remote {
 func (s *Security) clientIn(state *tls.ConnectionState) *remote {
 	peer := remoteIn(state)
 	if peer != nil && peer.protocol == protocolAPI {
-		peer.visitor = isCompromised(s.state(), peer.Node)
+		peer.visitor = s.state().IsCompromised(peer.Node)
 	}
 	return peer
 }
@@ -88,19 +88,10 @@ func (s *Security) refusal(peer *remote) error {
 		return nil
 	case isRaft(peer.protocol) && s.InGroup != nil && s.InGroup(peer.Node):
 		return nil // the group may need its vote to agree on its removal
-	case peer.protocol == protocolAPI && (peer.visitor || !isCompromised(snap, peer.Node)):
+	case peer.protocol == protocolAPI && (peer.visitor || !snap.IsCompromised(peer.Node)):
 		return nil
 	}
 	return errRemoved
-}
-
-// isCompromised reports whether a node was removed after a break-in. snap may be nil.
-func isCompromised(snap *api.Snapshot, node api.NodeID) bool {
-	if snap == nil || api.RemovedNodes.Encoded(snap)[string(node)] == nil {
-		return false
-	}
-	removed, err := api.RemovedNodes.Get(snap, string(node))
-	return err == nil && removed.BreakIn != nil
 }
 
 // CloseRefused closes the connections whose peers no longer count. Busy connections close by themselves, so a node

@@ -10,9 +10,13 @@ import (
 
 // checkTransfers refuses new obstacles to a running transfer. A transfer that has lost a node fails by itself, so it
 // refuses nothing. Neither is the end of a transfer refused: two transfers would otherwise wait for each other.
+// The lock-out of a compromised node is never refused.
 func checkTransfers(was, is *Records) error {
 	running := runningTransfers(is.snap)
 	if len(running) < len(runningTransfers(was.snap)) {
+		return nil
+	}
+	if len(running) == 0 || locksOut(was.snap, is.snap) {
 		return nil
 	}
 	for _, t := range running {
@@ -29,6 +33,16 @@ func checkTransfers(was, is *Records) error {
 		}
 	}
 	return nil
+}
+
+// locksOut reports whether a change removes a node as compromised.
+func locksOut(before, after *api.Snapshot) bool {
+	for id := range before.Nodes {
+		if after.Nodes[id] == nil && after.IsCompromised(id) {
+			return true
+		}
+	}
+	return false
 }
 
 // IsReady reports whether a node exists and is ready.

@@ -50,6 +50,20 @@ func draining(id api.NodeID) change.Edit {
 	return change.UpdateNode{UpdateNodeRequest: &api.UpdateNodeRequest{Node: string(id), Availability: api.AvailabilityDrain}}
 }
 
+// lockOut removes a compromised node. No transfer may refuse that.
+func (c *cluster) lockOut(id api.NodeID) error {
+	err := c.edit(change.Func(func(p *change.Plan) error {
+		errRemoval := p.Apply(change.RemoveNode{Node: id, Volumes: api.VolumesAwaited})
+		record, err := api.RemovedNodes.Put(p.After(), string(id), &api.RemovedNode{BreakIn: &api.BreakInState{}})
+		p.Add(record...)
+		return errors.Join(errRemoval, err)
+	}))
+	if err != nil {
+		c.t.Errorf("the lock-out is refused: %v", err)
+	}
+	return err
+}
+
 // duringTransfers has the commands by their procedures. Events are under "".
 var duringTransfers = map[string]map[string]meanwhile{
 	api.CallDeploy.Path: {
@@ -98,6 +112,10 @@ var duringTransfers = map[string]map[string]meanwhile{
 		"node rm of the source, awaiting":   editing(change.RemoveNode{Node: "n1", Volumes: api.VolumesAwaited}),
 		"node rm of the source, abandoning": editing(change.RemoveNode{Node: "n1", Volumes: api.VolumesAbandoned}),
 		"node rm of the target":             func(c *cluster, t *api.Transfer) error { return c.edit(change.RemoveNode{Node: t.To}) },
+	},
+	api.CallEndBreakIn.Path: {
+		"the source is compromised": func(c *cluster, _ *api.Transfer) error { return c.lockOut("n1") },
+		"the target is compromised": func(c *cluster, t *api.Transfer) error { return c.lockOut(t.To) },
 	},
 	api.CallLeave.Path:        {"the target leaves": func(c *cluster, t *api.Transfer) error { return c.edit(change.Leave{Node: t.To}) }},
 	api.CallForgetVolume.Path: {"volume forget": func(c *cluster, _ *api.Transfer) error { return c.forget("shop_data") }},
