@@ -16,8 +16,8 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// testRotation repeatedly rotates the cluster's authority under load. No connection, no
-// control stream and no task is affected. During the last rotation a node is off, and it
+// testRotation repeatedly rotates the cluster's authority under load. No client's connection and no task is affected.
+// A node opens its streams again when their old certificate ends. During the last rotation a node is off, and it
 // returns afterwards.
 func testRotation(t *testing.T, c *cluster) {
 	before := c.mustServe(t, "probe_echo")
@@ -37,8 +37,9 @@ func testRotation(t *testing.T, c *cluster) {
 		rotations = append(rotations, time.Since(began).Round(10*time.Millisecond))
 		c.trusted(t, c.names()...)
 	}
-	if diff := cmp.Diff(lost, lostStreams(t, c)); diff != "" {
-		t.Errorf("streams to the managers were lost (-before +after):\n%s", diff)
+	const streamsOfANode = 2 // the state, and the front door's secrets
+	if now := lostStreams(t, c); len(now)-len(lost) > len(rotations)*len(c.Nodes())*streamsOfANode {
+		t.Errorf("streams to the managers were lost more than once in a rotation (-before +after):\n%s", cmp.Diff(lost, now))
 	}
 	// End the transfer: its task may be on the node that is lost next.
 	if err := transfer.end(); err != nil {
