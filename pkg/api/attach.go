@@ -46,13 +46,14 @@ func (r *AttachRequest) Describe() (what, detail string) {
 
 const maxDetail = 64
 
-// program returns the name of a command's program. Its arguments may have secrets.
+// program returns the name of a command's program. Its arguments may have secrets. So may a first word that is
+// a variable or a URL, which a user has mistaken for a shell's command line.
 func program(command []string) string {
 	if len(command) == 0 {
 		return ""
 	}
 	words := strings.Fields(command[0])
-	if len(words) == 0 {
+	if len(words) == 0 || strings.ContainsAny(words[0], "=:") {
 		return ""
 	}
 	name := path.Base(words[0])

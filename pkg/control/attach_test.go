@@ -17,6 +17,7 @@ import (
 func TestDescribeAttach(t *testing.T) {
 	for command, want := range map[string]string{
 		"/usr/bin/psql|-W|secret": "psql", "psql -W secret": "psql", "": "", " ": "", strings.Repeat("é", 99): strings.Repeat("é", 32),
+		"PGPASSWORD=secret psql": "", "URL=postgres://u:secret@db|psql": "", "postgres://u:secret@db": "",
 	} {
 		what, detail := (&api.AttachRequest{Exec: &api.Exec{Command: strings.Split(command, "|")}}).Describe()
 		if what != "exec" || detail != want {
