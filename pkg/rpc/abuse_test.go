@@ -366,3 +366,22 @@ func TestLimitOfLargeRequests(t *testing.T) {
 		t.Errorf("a large request afterwards: %d %q, %v", status, text, err)
 	}
 }
+
+// The leader stores the errors of a node's work, such as those of backups.
+func TestLargeError(t *testing.T) {
+	c := newCluster(t)
+	failure := api.Errorf(api.CodeConflict, "%s", strings.Repeat("x", 1<<20))
+	worker := start(t, c.node(t, api.RoleWorker), func(m *Mux) {
+		Handle(m, api.ProcClock, func(context.Context, *ping) (*ping, error) { return nil, failure })
+		HandleStream(m, api.ProcTaskLogs, func(context.Context, *ping, func(*ping) error) error { return failure })
+	})
+	ap := netip.MustParseAddrPort(worker.addr)
+	client := NewPool(c.node(t, api.RoleManager)).Node(&api.Node{ID: worker.id(), Addr: ap.Addr(), APIPort: ap.Port()})
+	_, unary := call(t, client, api.ProcClock)
+	stream := Stream(deadline(t), client, api.ProcTaskLogs, &ping{}, func(*ping) error { return nil })
+	for _, err := range []error{unary, stream} {
+		if api.CodeOf(err) != api.CodeConflict || len(err.Error()) > 20<<10 {
+			t.Errorf("an error with the code %s has %d bytes", api.CodeOf(err), len(err.Error()))
+		}
+	}
+}

@@ -198,8 +198,7 @@ func (s *server) order(ctx context.Context, id string, req *api.TakeRequest, fir
 	made := &api.BackupProgress{}
 	var torn []string
 	err := runOrder(ctx, s, first.node, id, api.CallTakeBackup, req, func(p *api.BackupProgress) error {
-		made.Backups, made.Warnings = append(made.Backups, p.Backups...), append(made.Warnings, p.Warnings...)
-		torn = p.Torn // only the last response has any
+		made.Backups, made.Warnings, torn = p.Backups, p.Warnings, p.Torn // only the last response has any
 		if p.Step != "" {
 			_ = send(&api.BackupProgress{Progress: p.Progress}) // a lost client also ends ctx, and is no failure of the backup
 		}
@@ -237,6 +236,9 @@ func asOrdered(req *api.TakeRequest, made []api.VolumeBackup, hostname string, n
 		i := slices.IndexFunc(made, func(b api.VolumeBackup) bool { return b.Volume == v.Name })
 		if i < 0 || !snapshotID.MatchString(made[i].ID) {
 			return nil, fmt.Errorf("node %s has not answered with a backup of %s", hostname, v.Name)
+		}
+		if sum := made[i].Digest; sum != "" && !snapshotID.MatchString(sum) { // both are SHA-256 in hex
+			return nil, fmt.Errorf("node %s has answered with an invalid digest for the backup of %s", hostname, v.Name)
 		}
 		b := *inOldForm(&made[i])
 		b.Store, b.Node, b.Slot, b.Set, b.Generation = v.Store.Name, hostname, v.Slot, req.Set, v.Generation
