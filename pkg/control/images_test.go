@@ -163,3 +163,30 @@ func TestWorkerCannotChooseImage(t *testing.T) {
 		}
 	}
 }
+
+// A service whose constraints exclude a worker does not run that worker's image, unless the caller names its content.
+func TestExcludedWorkerSuppliesNoImage(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 1)
+	manager, worker := g.leader(t), g.start(t, api.RoleWorker)
+	g.setManagers(g.managers[:1])
+	g.addWorker(t, worker)
+	theirs := &api.ImageStatus{Present: true, ID: "sha256:" + strings.Repeat("a", 64)}
+	worker.image.Store(theirs)
+	worker.untagged.Store(theirs)
+	vault := spec("blog_vault")
+	vault.Placement.Constraints = []api.Constraint{{Key: "node.role", Op: api.OpEqual, Value: "manager"}}
+	deploy := func(services ...api.ServiceSpec) error {
+		_, err := manager.Services.Deploy(onSocket(deadline(t)), &api.DeployRequest{Stack: "blog", Services: services})
+		return err
+	}
+	for _, services := range [][]api.ServiceSpec{{vault}, {spec("blog_web"), vault}} {
+		if err := deploy(services...); err == nil || !strings.Contains(err.Error(), "constraints exclude") {
+			t.Errorf("a deploy of %d services: %v", len(services), err)
+		}
+	}
+	vault.Task.Pin.ID = theirs.ID
+	if err := deploy(vault); err != nil {
+		t.Errorf("the caller names the content: %v", err)
+	}
+}

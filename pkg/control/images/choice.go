@@ -47,7 +47,7 @@ const (
 // sourcesOf lists where an image is searched for, by rule. The first source that has it counts.
 //
 // All nodes run what the name is resolved to. A compromised worker could thus choose what other nodes
-// run. So a worker's answer counts only if no manager and no registry has one.
+// run. So a worker's answer counts only if no manager and no registry has one, and if maySupply allows it.
 var sourcesOf = map[imageRule][]imageSource{
 	ruleGiven:   {fromNodes},
 	ruleNew:     {fromManagers, fromRegistry, fromNodes, fromOthers},
@@ -135,7 +135,7 @@ func (l *imageLookup) take(from imageSource) bool {
 	case fromManagers:
 		node = l.best(func(a *imageAnswer) bool { return find.IsManager(a.node) })
 	case fromNodes:
-		node = l.best(func(*imageAnswer) bool { return true })
+		node = l.best(l.maySupply)
 	}
 	if node != nil && l.notLocal == "" {
 		pin = node.pin()
@@ -191,6 +191,13 @@ func silences(lookups []*imageLookup) (warnings []string) {
 
 // isHere reports whether a user has put the image on the node of the command.
 func (l *imageLookup) isHere(a *imageAnswer) bool { return a.node.ID == l.beside && !a.status.Copied }
+
+// maySupply reports whether a node may say what the image's name means. A worker may do so only if it may run all services
+// with the image, because the image gets their secrets. Content that the caller names is checked against its ID.
+func (l *imageLookup) maySupply(a *imageAnswer) bool {
+	excludes := func(p api.Placement) bool { return !find.Suits(&p, a.node) }
+	return find.IsManager(a.node) || l.id != "" || !slices.ContainsFunc(l.users, excludes)
+}
 
 // published returns the registry's image. The ID tells nodes what to copy from others if they cannot
 // pull it. It counts only from a manager that has had this digest for it.
@@ -263,6 +270,14 @@ func (l *imageLookup) fail() {
 		l.problem = l.notLocal
 		if l.asked != nil {
 			l.problem = fmt.Sprintf("image %s: no node can pull it (%s)\n%s", l.image, reasons(l.asked), l.notLocal)
+		}
+		return
+	}
+	if excluded := l.best(func(a *imageAnswer) bool { return !l.maySupply(a) }); excluded != nil {
+		l.problem = fmt.Sprintf("image %s: the worker %s has it, but a service's constraints exclude that worker: "+
+			"push the image to a registry, or load it on a manager", l.image, excluded.node.Hostname)
+		if l.asked != nil {
+			l.problem += fmt.Sprintf("; no node can pull it (%s)", reasons(l.asked))
 		}
 		return
 	}
