@@ -175,7 +175,7 @@ func (g *manager) describeGroup(ctx context.Context, _ *api.Empty) (*api.Group, 
 	if err != nil {
 		return nil, err
 	}
-	if err := checkCaller(g.worker.view(), rpc.CallerOf(ctx), api.CallGroup.Path); err != nil {
+	if err := g.checkNode(g.worker.view(), rpc.CallerOf(ctx), api.CallGroup.Path); err != nil {
 		if group.Epoch == 0 { // the cluster was never recovered
 			return nil, err
 		}

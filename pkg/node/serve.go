@@ -177,7 +177,20 @@ func (n *node) mayCall(caller rpc.Caller, procedure string) error {
 	case procedure == api.CallGroup.Path: // which answers managers that were left behind, too
 		return nil
 	}
-	return checkCaller(m.view(), caller, procedure)
+	return m.checkNode(m.view(), caller, procedure)
+}
+
+// checkNode is checkCaller, and also refuses the nodes that a manager's replica knows as removed. The replica may be
+// ahead of the view, and a manager that has started without a leader has no view at all.
+func (b *base) checkNode(view *api.Snapshot, caller rpc.Caller, procedure string) error {
+	if known := b.standing.state(); known != nil {
+		for _, id := range []api.NodeID{caller.Node, caller.By} {
+			if api.RemovedNodes.Encoded(known)[string(id)] != nil {
+				return api.Errorf(api.CodeDenied, "node %s is not a member of this cluster (any more)", id)
+			}
+		}
+	}
+	return checkCaller(view, caller, procedure)
 }
 
 // mayUse is mayCall for users. Only managers know them.

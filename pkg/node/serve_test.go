@@ -10,11 +10,13 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/agent"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/feature/addresses"
 	"github.com/orch-dev/orch/pkg/feature/addresses/flows"
 	"github.com/orch-dev/orch/pkg/feature/backups/work"
+	"github.com/orch-dev/orch/pkg/leader"
 	"github.com/orch-dev/orch/pkg/pki"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
@@ -108,6 +110,34 @@ func TestWorkerAnswersForNoManager(t *testing.T) {
 		n.serveCluster(answer, request)
 		if answer.Code != want || !strings.Contains(answer.Body.String(), "192.0.2.1") {
 			t.Errorf("%s: %d %s, want %d", procedure, answer.Code, answer.Body, want)
+		}
+	}
+}
+
+// A manager that has started without a leader has no view. Its own replica still knows the removed nodes.
+func TestManagerWithoutAViewRefusesRemovedNodes(t *testing.T) {
+	state := store.New()
+	changes, err := api.RemovedNodes.Put(state.Snapshot(), "removed", &api.RemovedNode{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	entry, err := store.Encode(append(changes, api.Change{Cluster: &api.Cluster{ID: "c"}}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	state.Apply(1, entry)
+	n := testNode(t, t.TempDir())
+	m := &member{base: n.base, agent: agent.New(agent.Config{})}
+	m.manager.Store(&manager{replica: &leader.Replica{Store: state}})
+	n.standing.member.Store(m)
+	n.set(m)
+	for _, tt := range []struct {
+		node, by api.NodeID
+		may      bool
+	}{{"removed", "", false}, {"new", "removed", false}, {"new", "", true}} { // the replica may be too old to know a new manager
+		caller := rpc.Caller{Identity: pki.Identity{Cluster: "c", Role: api.RoleManager, Node: tt.node}, By: tt.by}
+		if err := n.mayCall(caller, api.CallTaskAttach.Path); (err == nil) != tt.may {
+			t.Errorf("%+v: %v", tt, err)
 		}
 	}
 }
