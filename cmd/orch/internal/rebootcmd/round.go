@@ -139,7 +139,7 @@ func (r *round) keyFor(ctx context.Context, turn *api.RebootTurn) (string, error
 		return "", err
 	}
 	m := r.targets.of(turn.Node)
-	if turn.Begun && m.Locked && !r.targets.isDisputed(m) { // an earlier run has checked and restarted this manager
+	if turn.Begun && m.Locked && m.isConfirmed { // an earlier run has checked and restarted this manager
 		return r.unlockKey, nil
 	}
 	if err := upgrade.CheckManager(ctx, m, turn.Hostname, r.unlockKey); err != nil {

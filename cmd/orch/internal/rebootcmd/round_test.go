@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/netip"
 	"strings"
 	"sync"
 	"testing"
@@ -152,7 +153,7 @@ func (s *site) run(ctx context.Context, opt options, machines ...*fakeMachine) e
 	}
 	var all targets
 	for _, m := range machines {
-		all = append(all, &target{machine: m, facts: m.facts})
+		all = append(all, &target{machine: m, facts: m.facts, isConfirmed: !m.isWorker})
 	}
 	opt.patience = 15 * time.Minute
 	r := newRound(rpc.NewHandlerClient(mux), all, opt, io.Discard)
@@ -253,7 +254,7 @@ func TestWorkerGetsNoUnlockKey(t *testing.T) {
 	}
 }
 
-// A manager that an interrupted run has left locked cannot show the key. It gets the key if no other machine disputes its ID.
+// A manager that an interrupted run has left locked cannot show the key. It gets the key if it is at the manager's address.
 func TestRepeatedRunUnlocksAManager(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSite()
@@ -267,6 +268,19 @@ func TestRepeatedRunUnlocksAManager(t *testing.T) {
 
 		worker.facts, worker.isWorker = facts{Node: manager.Node, Boot: "another", Locked: true}, true
 		s.want(t, s.run(t.Context(), options{}, worker, manager), "cannot show that it is the manager n1", "", "n1")
+		s.want(t, s.run(t.Context(), options{}, worker), "cannot show that it is the manager n1", "", "n1")
 		s.want(t, s.run(t.Context(), options{}, manager), "", "unlock n1", "")
 	})
+}
+
+func TestDestinationLeadsToANode(t *testing.T) {
+	known := map[string]string{"192.0.2.1": "root@one", "192.0.2.2": "root@two"}
+	for destination, want := range map[string]bool{
+		"root@one": true, "root@192.0.2.1": true, "ssh://root@192.0.2.1:22": true,
+		"root@two": false, "root@192.0.2.11": false, "192.0.2.1@two": false,
+	} {
+		if got := leadsTo(destination, netip.MustParseAddr("192.0.2.1"), known); got != want {
+			t.Errorf("%s: %t", destination, got)
+		}
+	}
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
+	"net/url"
 	"os"
 	"slices"
 	"strings"
@@ -19,6 +21,8 @@ type target struct {
 	machine
 	facts
 	unlockKey string // set in its turn, if it is a manager with autolock
+	// isConfirmed is set if the destination of ssh is that of the node's address. Otherwise only the machine says which node it is.
+	isConfirmed bool
 }
 
 type targets []*target
@@ -26,11 +30,6 @@ type targets []*target
 // of returns the machine of a node.
 func (all targets) of(id api.NodeID) *target {
 	return all[slices.IndexFunc(all, func(t *target) bool { return t.Node == id })]
-}
-
-// isDisputed reports whether another machine claims to be a target's node.
-func (all targets) isDisputed(t *target) bool {
-	return slices.ContainsFunc(all, func(other *target) bool { return other.Node == t.Node && other.Boot != t.Boot })
 }
 
 func (all targets) nodes() (ids []api.NodeID) {
@@ -76,8 +75,19 @@ func findTargets(ctx context.Context, client *rpc.Client, names []string, known 
 		case t.Boot != "" && t.Boot == ownBoot():
 			failures = append(failures, fmt.Errorf("this command runs on %s, and would end with its reboot: run it on a laptop, or name only the other nodes", t))
 		}
+		t.isConfirmed = slices.ContainsFunc(list.Nodes, func(n api.NodeEntry) bool {
+			return n.ID == t.Node && leadsTo(host.String(), n.Addr, known)
+		})
 	}
 	return all, errors.Join(failures...)
+}
+
+// leadsTo reports whether a destination of ssh has a node's address, or is the context's destination for that address.
+func leadsTo(destination string, addr netip.Addr, known map[string]string) bool {
+	if parsed, err := url.Parse("ssh://" + strings.TrimPrefix(destination, "ssh://")); err == nil && parsed.Hostname() == addr.String() {
+		return true
+	}
+	return destination == known[addr.String()]
 }
 
 // hostOf returns the machine that a destination of ssh or the name of a node means. named is nil for a destination.
