@@ -99,6 +99,8 @@ type NodeFacts struct {
 	StoreWarnings []string `json:"storeWarnings,omitempty"`
 	// Users are added in the same way, if the end of their access is known.
 	Users []AccessFacts `json:"users,omitempty"`
+	// PathWarnings are added in the same way. Each names a service of a deployer's stack, and a path that no grant allows.
+	PathWarnings []string `json:"pathWarnings,omitempty"`
 }
 
 // ProgramFacts describe the programs that back up and move volumes.

@@ -182,6 +182,10 @@ func (s *Server) answer(w http.ResponseWriter, r *http.Request) {
 		rpc.WriteError(w, r, err)
 		return
 	}
+	if err := s.nodeWrites.allow(caller, r.URL.Path); err != nil {
+		rpc.WriteError(w, r, err)
+		return
+	}
 	r = r.WithContext(api.WithAuthor(rpc.WithRead(r.Context(), rpc.ReadOf(r)), s.authorOf(r)))
 	if caller.Role == api.RoleUser {
 		if s.Leads() { // another manager's list may be old

@@ -58,6 +58,7 @@ type peer struct {
 	lags    atomic.Bool  // it claims to have applied almost nothing
 	asked   atomic.Int64 // how often it was asked for its index
 
+	facts    atomic.Pointer[api.NodeFacts]   // of its node; nil: it does not tell any
 	image    atomic.Pointer[api.ImageStatus] // on its node; nil: none
 	untagged atomic.Pointer[api.ImageStatus] // as image, but known only by its ID
 	registry atomic.Bool                     // its node can reach the image registry
@@ -203,6 +204,12 @@ func (g *group) run(t *testing.T, id api.NodeID, dir, addr string, role api.Role
 			}
 		}
 		return list, nil
+	})
+	rpc.Serve(mux, api.CallDiagnose, func(context.Context, *api.Empty) (*api.NodeFacts, error) {
+		if facts := p.facts.Load(); facts != nil {
+			return facts, nil
+		}
+		return nil, errors.New("no facts")
 	})
 	rpc.Handle(mux, api.ProcImageStatus, func(_ context.Context, req *api.ImageStatusRequest) (*api.ImageStatus, error) {
 		if req.Auth != nil {

@@ -49,6 +49,8 @@ type Server struct {
 	Settings  *settings.Server
 	Agents    *agents.Server
 
+	nodeWrites nodeWrites
+
 	mux      *rpc.Mux
 	attempts attempts
 	calls    wait.Mutex             // read-locked by each call in progress, except streams
@@ -59,7 +61,7 @@ type Server struct {
 func New(cfg Config) *Server {
 	m := cfg.Manager
 	s := &Server{
-		Config: cfg, mux: rpc.NewMux(),
+		Config: cfg, mux: rpc.NewMux(), nodeWrites: newNodeWrites(m.Now),
 		Images: &images.Server{Manager: m}, Resources: &resources.Server{Manager: m}, Observe: observe.New(m, cfg.HistoryDir),
 		Members: &members.Server{Manager: m, Sign: cfg.Sign}, Settings: &settings.Server{Manager: m}, Agents: agents.New(m),
 	}

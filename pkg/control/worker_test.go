@@ -3,12 +3,18 @@ package control
 import (
 	"io"
 	"net/netip"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/feature/mirrors"
+	"github.com/orch-dev/orch/pkg/feature/reboots"
+	"github.com/orch-dev/orch/pkg/reboot"
 	"github.com/orch-dev/orch/pkg/rpc"
+	"github.com/orch-dev/orch/pkg/volume"
 )
 
 // docs/security.md names the constraints that a worker cannot forge. The worker here claims all that it can, when it
@@ -79,5 +85,57 @@ func TestFormerEntranceGetsNoNewKeys(t *testing.T) {
 				t.Errorf("the node gets the key: %v; %v", hasKey, err)
 			}
 		})
+	}
+}
+
+// Each of these calls can cause an entry of the log, and the next call can undo it.
+func TestWritesOfAWorkerHaveALimit(t *testing.T) {
+	s := newSite(t)
+	s.nodeWrites = newNodeWrites(func() time.Time { return t0 })
+	worker, other := s.member(t, api.RoleWorker), s.member(t, api.RoleWorker)
+	for name, write := range map[string]func(*joiner) error{
+		"Shutdown": func(j *joiner) error {
+			_, err := rpc.Do(deadline(t), j.client, reboots.CallShutdown, &reboot.Notice{Node: j.node.ID, Kind: reboot.Return})
+			return err
+		},
+		"ProposeMirror": func(j *joiner) error {
+			_, err := rpc.Do(deadline(t), j.client, mirrors.CallPropose, &volume.Proposal{Node: j.node.ID, Kind: volume.Report})
+			return err
+		},
+		"Depart": func(j *joiner) error {
+			_, err := rpc.Do(deadline(t), j.client, api.CallDepart, &api.DepartRequest{Node: j.node.ID, Prepare: true})
+			return err
+		},
+	} {
+		isLimited := func(err error) bool { return err != nil && strings.Contains(err.Error(), "too often") }
+		allowed := 0
+		for allowed < 300 && !isLimited(write(worker)) {
+			allowed++
+		}
+		if allowed != 250 {
+			t.Errorf("%s: %d calls in a row, want 250", name, allowed)
+		}
+		if err := write(other); isLimited(err) {
+			t.Errorf("%s of another node: %v", name, err)
+		}
+	}
+}
+
+// `orch doctor` shows the facts of the cluster without a node's name, so they are only the manager's.
+func TestWorkerAddsNoFactsOfTheCluster(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 1)
+	manager, worker := g.leader(t), g.start(t, api.RoleWorker)
+	g.setManagers(g.managers[:1])
+	g.addWorker(t, worker)
+	worker.facts.Store(&api.NodeFacts{
+		Uplink: "eth7", HasStores: true, BackupWarnings: []string{"false"}, StoreWarnings: []string{"false"},
+		HostNames: []api.HostNameFacts{{}}, Users: []api.AccessFacts{{User: "false"}}, PathWarnings: []string{"false"},
+	})
+	answers := must(manager.Observe.Diagnose(onSocket(deadline(t)), &api.Ask[api.Empty]{Node: string(worker.node.ID)}))
+	got := *answers.Nodes[0].Answer
+	got.Clock = nil
+	if diff := cmp.Diff(api.NodeFacts{Uplink: "eth7"}, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

@@ -39,6 +39,9 @@ type Finding struct {
 // Cluster is the Node of findings that are about no single node. It is no valid hostname.
 const Cluster = "(cluster)"
 
+// seeGrants is the section about the paths that deployers may use.
+const seeGrants = "https://github.com/orch-dev/orch/blob/main/docs/guides/ci.md#grants"
+
 // onCall is the page for operators, and the constants below are its sections.
 const onCall = "https://github.com/orch-dev/orch/blob/main/docs/on-call.md#"
 
@@ -179,7 +182,21 @@ func Evaluate(answers *api.Answers[api.NodeFacts]) []Finding {
 	add(Cluster, "node names", seeRename, equalNames(answers, alive)...)
 	add(Cluster, "host names", seeHostName, hostNames(hosts)...)
 	add(Cluster, "users", seeAccess, accessFiles(users)...)
+	add(Cluster, "users", seeGrants, pathWarnings(answers)...)
 	add(Cluster, "backups", seeBackup, backupWarnings(answers)...)
+	return findings
+}
+
+// pathWarnings reports the services of deployers' stacks that have ".." in a path.
+func pathWarnings(answers *api.Answers[api.NodeFacts]) (findings []Finding) {
+	for _, a := range answers.Nodes {
+		if a.Answer == nil {
+			continue
+		}
+		for _, warning := range a.Answer.PathWarnings {
+			findings = append(findings, bad(Warn, "deploy the service without .. in the path, or remove it; a volume keeps its options, so give it another name too", "%s", warning))
+		}
+	}
 	return findings
 }
 

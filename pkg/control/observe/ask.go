@@ -54,6 +54,9 @@ func (s *Server) Diagnose(ctx context.Context, req *api.Ask[api.Empty]) (*api.An
 	if err != nil {
 		return nil, err
 	}
+	for _, a := range answers.Nodes {
+		dropClusterFacts(a.Answer)
+	}
 	snap := s.Replica.LastKnown()
 	if at := slices.IndexFunc(answers.Nodes, func(a api.Answer[api.NodeFacts]) bool { return a.Answer != nil }); at >= 0 && req.Node == "" {
 		s.Features.AddFacts(snap, s.Now(), answers.Nodes[at].Answer)
@@ -72,4 +75,17 @@ func (s *Server) Diagnose(ctx context.Context, req *api.Ask[api.Empty]) (*api.An
 		a.Answer.Clock = &api.ClockDifference{Ahead: clock.Now.Sub(asked.Add(took / 2)), Within: took/2 + time.Millisecond}
 	}
 	return answers, nil
+}
+
+// dropClusterFacts removes the facts that only the asking manager may add. facts may be nil.
+func dropClusterFacts(facts *api.NodeFacts) {
+	if facts == nil {
+		return
+	}
+	facts.HostNames = nil
+	facts.HasStores = false
+	facts.BackupWarnings = nil
+	facts.StoreWarnings = nil
+	facts.Users = nil
+	facts.PathWarnings = nil
 }

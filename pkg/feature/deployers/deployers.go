@@ -77,8 +77,9 @@ func (l *limits) LocalImage(image string) error {
 	return j.err()
 }
 
-// addFacts tells `orch doctor` when the access of each user ends.
+// addFacts tells `orch doctor` when the access of each user ends, and which stored paths no grant allows.
 func addFacts(snap *api.Snapshot, now time.Time, facts *api.NodeFacts) {
+	facts.PathWarnings = pathWarnings(snap)
 	for _, u := range snap.Cluster.Users {
 		if !u.Expires.IsZero() {
 			facts.Users = append(facts.Users, api.AccessFacts{User: u.Name, Ends: u.Expires, Left: u.Expires.Sub(now), Renewed: u.RenewedUntil.After(now)})

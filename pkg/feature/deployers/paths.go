@@ -1,11 +1,13 @@
 package deployers
 
 import (
+	"fmt"
 	"path"
 	"slices"
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/find"
 )
 
 // The engine gets a path as it is written, and the kernel follows symbolic links before "..". So such a path may lead
@@ -44,16 +46,35 @@ func (j *judge) nodePath(p string, readOnly bool, use string) {
 	j.need(api.GrantPath.Of(granted), "%s", use)
 }
 
-// plainPaths refuses the paths of a task that are not plain. Nodes also join a volume's name and its subpath to paths.
-func (j *judge) plainPaths(t *api.TaskSpec) {
+// pathsOf returns the texts of a task that a node uses in its own paths. These include a volume's name and its subpath.
+func pathsOf(t *api.TaskSpec) (paths []string) {
 	for _, m := range t.Mounts {
-		j.plain(m.Source)
-		j.plain(m.Subpath)
-		j.plain(m.DriverOptions["device"])
+		paths = append(paths, m.Source, m.Subpath, m.DriverOptions["device"])
 	}
 	for _, d := range t.Options().Devices {
-		j.plain(d.Source)
+		paths = append(paths, d.Source)
 	}
+	return paths
+}
+
+// plainPaths refuses the paths of a task that are not plain.
+func (j *judge) plainPaths(t *api.TaskSpec) {
+	for _, p := range pathsOf(t) {
+		j.plain(p)
+	}
+}
+
+// pathWarnings names the services of deployers' stacks with a path that goes up. An earlier version may have accepted
+// the path. The leader still replaces the tasks of such a service, because only an admin knows whether it is meant.
+func pathWarnings(snap *api.Snapshot) (warnings []string) {
+	for _, svc := range find.Services(snap, "") {
+		deploys := func(u api.User) bool { return u.Scope != nil && slices.Contains(u.Scope.Stacks, svc.Stack) }
+		paths := pathsOf(&svc.Spec.Task)
+		if at := slices.IndexFunc(paths, goesUp); at >= 0 && slices.ContainsFunc(snap.Cluster.Users, deploys) {
+			warnings = append(warnings, fmt.Sprintf("service %s of a deployer's stack uses %s, which may lead to any path of its node", svc.Spec.Name, paths[at]))
+		}
+	}
+	return warnings
 }
 
 // startsAgain judges new tasks of a stored spec, as after a restart. They need no grant. But an earlier version may have

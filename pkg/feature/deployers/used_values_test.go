@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 )
@@ -117,5 +118,20 @@ func TestImageNameOfAnotherStacksStep(t *testing.T) {
 	d.task.Image, d.task.Pin.ID = "shop-tools:1", digest
 	if j.deploy(d.DeployRequest); !slices.Equal(j.missing, []api.Grant{"image=shop-tools"}) {
 		t.Errorf("needs %q: %v", j.missing, j.err())
+	}
+}
+
+// An earlier version may have stored such a path, and the leader still replaces the service's tasks.
+func TestDoctorNamesAStoredPathThatGoesUp(t *testing.T) {
+	snap := state()
+	snap.Cluster.Users[0].Scope.Stacks = []string{"shop"}
+	for _, id := range []api.ServiceID{"shop_web", "blog_web"} { // no deployer has the second one
+		snap.Services[id].Spec.Task.Mounts = []api.Mount{bound("/srv/shop/link/..")}
+	}
+	var facts api.NodeFacts
+	New().Facts(snap, time.Time{}, &facts)
+	want := []string{"service shop_web of a deployer's stack uses /srv/shop/link/.., which may lead to any path of its node"}
+	if !slices.Equal(facts.PathWarnings, want) {
+		t.Errorf("got %q, want %q", facts.PathWarnings, want)
 	}
 }
