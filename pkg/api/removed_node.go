@@ -50,9 +50,15 @@ type BreakInState struct {
 	ExternalCA string `json:"externalCA,omitempty"`
 }
 
+// IsRemoved reports whether a node is in RemovedNodes, and has not joined again. An older leader keeps the record of a
+// node that it admits again.
+func (s *Snapshot) IsRemoved(node NodeID) bool {
+	return RemovedNodes.Encoded(s)[string(node)] != nil && s.Nodes[node] == nil
+}
+
 // IsCompromised reports whether a node was removed after a break-in. s may be nil.
 func (s *Snapshot) IsCompromised(node NodeID) bool {
-	if s == nil || RemovedNodes.Encoded(s)[string(node)] == nil {
+	if s == nil || !s.IsRemoved(node) {
 		return false
 	}
 	removed, err := RemovedNodes.Get(s, string(node))

@@ -185,7 +185,7 @@ func (n *node) mayCall(caller rpc.Caller, procedure string) error {
 func (b *base) checkNode(view *api.Snapshot, caller rpc.Caller, procedure string) error {
 	if known := b.standing.state(); known != nil {
 		for _, id := range []api.NodeID{caller.Node, caller.By} {
-			if api.RemovedNodes.Encoded(known)[string(id)] != nil {
+			if known.IsRemoved(id) {
 				return api.Errorf(api.CodeDenied, "node %s is not a member of this cluster (any more)", id)
 			}
 		}

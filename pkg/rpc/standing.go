@@ -84,7 +84,7 @@ func (s *Security) refusal(peer *remote) error {
 		return errDistrusted
 	case peer.Role == api.RoleUser && s.Now().After(peer.expires):
 		return errExpired
-	case api.RemovedNodes.Encoded(snap)[string(peer.Node)] == nil:
+	case !snap.IsRemoved(peer.Node):
 		return nil
 	case isRaft(peer.protocol) && s.InGroup != nil && s.InGroup(peer.Node):
 		return nil // the group may need its vote to agree on its removal
