@@ -58,6 +58,8 @@ type Rotation struct {
 	// OldWorkerToken and OldManagerToken are the join secrets from before the rotation. They end with it.
 	OldWorkerToken  string `json:"oldWorkerToken,omitempty"`
 	OldManagerToken string `json:"oldManagerToken,omitempty"`
+	// UserRenewedAt is when a user last changed to a certificate from Next. Zero: none has.
+	UserRenewedAt time.Time `json:"userRenewedAt,omitzero"`
 	// Urgency is nil unless the old authority's key may be compromised.
 	Urgency *Urgency `json:"urgency,omitempty"`
 }

@@ -385,3 +385,44 @@ func TestRollCallHasTheLatestCertificate(t *testing.T) {
 		t.Errorf("the roll is %v, and the worker has %s", roll, want)
 	}
 }
+
+// The last user's renewal lets the rotation end, which closes that user's connection. The response must arrive first.
+func TestRotationOutlastsTheLastRenewal(t *testing.T) {
+	g := newGroup(t, 1)
+	m := g.leader(t)
+	g.commit(t, func(snap *api.Snapshot) []api.Change {
+		next := *snap.Cluster
+		next.LeaseTimeout = 5 * patience // so the leader must wake for the rotation itself
+		return []api.Change{{Cluster: &next}}
+	})
+	ada := connectAs(newAdmin(t, m.Server, "ada"), m.node.APIAddr())
+	must(m.Members.RotateAuthority(deadline(t), &api.RotateAuthorityRequest{Grace: time.Hour}))
+	g.noteRenewal(t, m)
+	asked := time.Now()
+	if _, err := renewBy(t, ada); err != nil {
+		t.Fatal(err)
+	}
+	until(t, "the rotation has ended", func() error {
+		if m.Replica.Snapshot().Cluster.Rotation != nil {
+			return errBehind
+		}
+		return nil
+	})
+	if lasted := time.Since(asked); lasted < time.Second {
+		t.Errorf("the rotation has ended %v after the request, so the response may be lost", lasted)
+	}
+}
+
+// An older leader admits a removed node again, and keeps the record of its removal.
+func TestRaftAnswersAReadmittedManager(t *testing.T) {
+	g := newGroup(t, 1)
+	g.commit(t, newerFounder)
+	m, joining := g.leader(t), g.start(t, api.RoleManager)
+	g.commit(t, func(snap *api.Snapshot) []api.Change {
+		record := must(api.RemovedNodes.Put(snap, string(joining.node.ID), &api.RemovedNode{}))
+		return append(record, api.Change{Node: joining.node})
+	})
+	if !raftAnswers(joining.sec.Credentials(), m) {
+		t.Error("Raft refuses a member")
+	}
+}

@@ -158,6 +158,11 @@ func (l *Loop) step(ctx context.Context) (time.Time, error) {
 			wake = w
 		}
 	}
+	for _, deadline := range append(reconcile.RotationDeadlines(snap.Cluster), snap.Cluster.GossipStepUntil) {
+		if deadline.After(now) && deadline.Before(wake) {
+			wake = deadline
+		}
+	}
 	return wake, nil
 }
 

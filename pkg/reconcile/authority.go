@@ -7,6 +7,10 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
+// deliveryTime is how long a rotation lasts after a user's renewal. The end of the rotation closes the connection that
+// carries the new certificate, and the user could not ask again.
+const deliveryTime = 5 * time.Second
+
 // endRotation drops the old authority once all nodes and users have a certificate from the new
 // one. After the deadline it waits only for nodes that are ready.
 func endRotation(snap *api.Snapshot, now time.Time) []api.Change {
@@ -16,6 +20,9 @@ func endRotation(snap *api.Snapshot, now time.Time) []api.Change {
 	}
 	if rotation.Urgency != nil {
 		return endUrgentRotation(snap, now)
+	}
+	if now.Sub(rotation.UserRenewedAt).Abs() < deliveryTime {
+		return nil
 	}
 	waits := now.Before(rotation.Until)
 	if waits && len(snap.Cluster.UnrenewedUsers()) > 0 {
@@ -27,6 +34,19 @@ func endRotation(snap *api.Snapshot, now time.Time) []api.Change {
 		}
 	}
 	return []api.Change{{Cluster: snap.Cluster.Rotated()}}
+}
+
+// RotationDeadlines returns the times at which a rotation may end without a change of the state. Some may be past.
+func RotationDeadlines(cluster *api.Cluster) []time.Time {
+	rotation := cluster.Rotation
+	if rotation == nil {
+		return nil
+	}
+	times := []time.Time{rotation.Until, rotation.UserRenewedAt.Add(deliveryTime)}
+	if rotation.Urgency != nil {
+		times = append(times, rotation.Urgency.WorkersUntil)
+	}
+	return times
 }
 
 // endUrgentRotation waits for the managers that are ready. It waits for a limited time for the admin, and for the

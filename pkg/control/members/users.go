@@ -177,6 +177,11 @@ func (s *Server) renewUser(ctx context.Context, id api.NodeID, request []byte) (
 		if !confirmed && user.Issuer == issuer && gainsLittle {
 			return nil, nil
 		}
+		if next.Rotation != nil && user.Issuer != issuer {
+			rotation := *next.Rotation
+			rotation.UserRenewedAt = s.Timestamp()
+			next.Rotation = &rotation
+		}
 		next.Users = slices.Clone(next.Users)
 		next.User(id).Issuer, next.User(id).RenewedUntil = issuer, ends
 		return []api.Change{{Cluster: &next}}, nil
