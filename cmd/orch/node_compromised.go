@@ -103,7 +103,7 @@ func endBreakIn(cmd *cobra.Command, c *cli.Daemon, req *api.BreakInRequest) erro
 func explainNoPlan(err error, nodes []string) error {
 	list := strings.Join(nodes, " ")
 	switch {
-	case errors.Is(err, rpc.ErrUnknownProcedure):
+	case isFromOlderManager(err):
 		return fmt.Errorf("the managers run a version of orch without --compromised: run `orch node rm --force --await-volumes %s` now, "+
 			"upgrade the managers, and then repeat this command with --was-manager or --was-manager=false", list)
 	case api.CodeOf(err) == api.CodeUnavailable:
@@ -113,6 +113,12 @@ func explainNoPlan(err error, nodes []string) error {
 			"  3. Run `orch node rm --compromised %[2]s` there", err, list)
 	}
 	return err
+}
+
+// isFromOlderManager reports whether a manager does not know api.CallBreakIn. Its API port refuses a user's unknown
+// call with these words, which today's managers never say about this procedure.
+func isFromOlderManager(err error) bool {
+	return errors.Is(err, rpc.ErrUnknownProcedure) || strings.Contains(err.Error(), "users may not call "+api.CallBreakIn.Path)
 }
 
 // followBreakIn waits for the replacements, and keeps progress up to date.
