@@ -12,11 +12,15 @@ import (
 // the previous managers and any other node with self's address.
 //
 // The gossip key stays in use, whatever its age: nodes that do not know self's address find it
-// through gossip. If self was ready it stays ready, because a node that is down loses its tasks.
+// through gossip. Only in a cluster that has had a break-in does a replacement of that key go on, because the intruder
+// may know the key. If self was ready it stays ready, because a node that is down loses its tasks.
 func PlanAlone(snap *api.Snapshot, self *api.Node, epoch uint64, now time.Time) []api.Change {
 	recorded := volume.PlanRewind(snap, now) // so that tasks wait for volumes on the previous managers
 	cluster := *snap.With(recorded).Cluster
-	cluster.Epoch, cluster.GossipKeySince, cluster.NextGossipKey = epoch, now, nil
+	cluster.Epoch, cluster.GossipKeySince = epoch, now
+	if !hasHadBreakIn(snap) {
+		cluster.NextGossipKey = nil
+	}
 	changes := api.Merge(recorded, []api.Change{{Cluster: &cluster}})
 	var lost []*api.Node
 	for _, n := range api.Sorted(snap.Nodes) {
@@ -32,6 +36,15 @@ func PlanAlone(snap *api.Snapshot, self *api.Node, epoch uint64, now time.Time) 
 	}
 	next.Role = api.RoleManager
 	return slices.Concat(changes, []api.Change{{Node: &next}}, callOffStarts(snap, now))
+}
+
+func hasHadBreakIn(snap *api.Snapshot) bool {
+	for id := range api.RemovedNodes.Encoded(snap) {
+		if snap.IsCompromised(api.NodeID(id)) {
+			return true
+		}
+	}
+	return false
 }
 
 // awaitsRecovery reports whether a state still lacks the changes of PlanAlone, although its Raft group was restored or

@@ -91,3 +91,20 @@ func TestPlanAloneForgetsItsOwnRemoval(t *testing.T) {
 		t.Errorf("the only manager counts as removed: %v", api.SortedKeys(records))
 	}
 }
+
+// A recovery just after `orch node rm --compromised` must not keep the gossip key that the intruder knows.
+func TestPlanAloneReplacesACompromisedGossipKey(t *testing.T) {
+	self := &api.Node{ID: "m", Hostname: "m", Role: api.RoleManager, Info: api.NodeInfo{}.WithFeatures()}
+	snap := (&api.Snapshot{}).With([]api.Change{{Cluster: &api.Cluster{NextGossipKey: []byte("next")}}, {Node: self}})
+	if snap.With(PlanAlone(snap, self, 1, at(0))).Cluster.NextGossipKey != nil {
+		t.Error("an ordinary replacement goes on")
+	}
+	record, err := api.RemovedNodes.Put(snap, "w", &api.RemovedNode{BreakIn: &api.BreakInState{Replaced: true}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	snap = snap.With(record)
+	if snap.With(PlanAlone(snap, self, 1, at(0))).Cluster.NextGossipKey == nil {
+		t.Error("the replacement after a break-in has ended")
+	}
+}
