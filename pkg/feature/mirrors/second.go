@@ -170,6 +170,9 @@ func (c *localCopy) stepAsOther(ctx context.Context, m *api.Mirror, note api.Mir
 	if err != nil {
 		return err
 	}
+	if c.hasRemovedPrimary(m) {
+		return c.unmount(ctx, api.MirrorCopy{})
+	}
 	if c.watchesLink(m) {
 		return c.checkLink(ctx, m)
 	}
@@ -177,6 +180,12 @@ func (c *localCopy) stepAsOther(ctx context.Context, m *api.Mirror, note api.Mir
 		_, err = c.propose(ctx, m, volume.Proposal{Kind: volume.Rejoin, Copy: note})
 	}
 	return err
+}
+
+// hasRemovedPrimary reports whether this node has the second copy of a node that has left the cluster. Its link must
+// end also if the copy cannot take over: the removed machine could still read and write the copy.
+func (c *localCopy) hasRemovedPrimary(m *api.Mirror) bool {
+	return m.Second.Node == c.Node && c.View().Nodes[m.Primary.Node] == nil
 }
 
 // tidyUp ends the mount of a former primary, and deletes a copy that is no longer needed.
