@@ -105,7 +105,8 @@ func whyRefused(hostname string, ends, now time.Time, removed bool, external *ap
 	expired := fmt.Sprintf("this node's certificate expired on %s, and the other nodes refuse it: check this machine's clock", ends.Local().Format("2006-01-02 at 15:04"))
 	switch {
 	case removed:
-		return "this node was removed from the cluster: run `orch leave --force` here; to have it in the cluster again, join it with a token from `orch join-token worker` or `manager` on a manager"
+		return "this node was removed from the cluster: run `orch leave --force` here; to have it in the cluster again, join it with a token from `orch join-token worker` or `manager` on a manager. " +
+			"After a break-in, install the machine anew first"
 	case now.Before(ends):
 		return ""
 	case external != nil:

@@ -11,6 +11,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -53,7 +54,8 @@ type Security struct {
 	// InGroup reports whether a node is in this manager's Raft group. Optional.
 	InGroup func(api.NodeID) bool
 
-	watched sync.Map // has each open *watchedConn as a key
+	watched           sync.Map // has each open *watchedConn as a key
+	metLaterAuthority atomic.Pointer[time.Time]
 }
 
 var errNotMember = errors.New("this node is in no cluster")
@@ -143,6 +145,7 @@ func (s *Security) dialWatched(ctx context.Context, t target, protocol string) (
 	}
 	conn, err := dial(ctx, t.addr, config)
 	if err != nil {
+		s.noteLaterAuthority(err)
 		return nil, err
 	}
 	state := conn.(*tls.Conn).ConnectionState()

@@ -60,7 +60,7 @@ func NewUserClient(own *pki.Credentials, addrs []string) *UserClient {
 			}
 			return nil
 		}
-		return c.connect(ctx, addrs, config)
+		return c.connect(ctx, addrs, own, config)
 	}}
 	c.Client = newPersistentClient(choice.dial)
 	choice.transport = c.http.Transport.(*http.Transport)
@@ -69,12 +69,16 @@ func NewUserClient(own *pki.Credentials, addrs []string) *UserClient {
 }
 
 // connect returns a connection to the first of the managers that answers, and its address.
-func (c *UserClient) connect(ctx context.Context, addrs []string, config *tls.Config) (conn net.Conn, addr string, err error) {
+func (c *UserClient) connect(ctx context.Context, addrs []string, own *pki.Credentials, config *tls.Config) (conn net.Conn, addr string, err error) {
 	var first atomic.Pointer[string]
 	var refused atomic.Bool
 	note := func(addr string, err error) error {
 		if err == nil {
 			first.CompareAndSwap(nil, &addr)
+		}
+		if showsLaterAuthority(err, own) {
+			refused.Store(true)
+			return fmt.Errorf("%s has a certificate of a CA that this user's access does not know: the cluster's CA seems to have been replaced; ask an admin for new access (`orch user renew`)", addr)
 		}
 		if !Refused(err) {
 			return err
