@@ -13,6 +13,7 @@ import (
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/scheduler"
+	"github.com/orch-dev/orch/pkg/volume"
 )
 
 // Why explains the state of a service, a node or a task. It uses the reasons that planners
@@ -128,7 +129,20 @@ func volumeAdvice(snap *api.Snapshot, t *api.Task, volume, where string, now tim
 		}
 		return fmt.Sprintf("that node %s. Change that, or %s", o.Reason, move)
 	}
-	return fmt.Sprintf("bring that node back, move or restore the volume (see `orch volume --help`), or start the task without the data with `orch volume forget %s`", volume)
+	back := "bring that node back, move or restore the volume"
+	if isOnCompromisedNode(snap, volume) {
+		back = "that node was compromised, so restore the volume"
+	}
+	return fmt.Sprintf("%s (see `orch volume --help`), or start the task without the data with `orch volume forget %s`", back, volume)
+}
+
+// isOnCompromisedNode reports whether tasks wait for a volume on a node that was removed after a break-in.
+func isOnCompromisedNode(snap *api.Snapshot, name string) bool {
+	records := volume.Read(snap)
+	if m := records.Mirror(name); m != nil {
+		return snap.IsCompromised(m.Primary.Node)
+	}
+	return slices.ContainsFunc(records.Get(name).Copies, func(c volume.Copy) bool { return !c.Abandoned && snap.IsCompromised(c.Node) })
 }
 
 // servesUnseen returns the node of a waiting task's absent predecessor, if that node's kernel answers; otherwise nil.

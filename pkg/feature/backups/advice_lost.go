@@ -38,6 +38,8 @@ func (c *catalog) wayOn(one *volumeCopy, now time.Time) (why, do string) {
 		w.does += ", and without the constraint that allows no other node (change it in the compose file too)"
 	}
 	switch n := c.snap.Nodes[one.node]; {
+	case c.snap.IsCompromised(one.node):
+		return why, "that node was compromised, so " + w.does + ": `" + w.command + "`"
 	case n == nil:
 	case n.IsAwaited():
 		return why + ". Most nodes fell silent at once, and tasks may still write there", "wait; see `orch why " + one.hostname + "`"

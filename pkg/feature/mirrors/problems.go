@@ -172,11 +172,15 @@ func (g *group) whyLost(m *api.Mirror) (why, do string) {
 		return "node " + n.Hostname + " is down, and keeps it " + n.WhyAwaited(), "wait; see `orch why " + n.Hostname + "`"
 	}
 	if !volume.HasSpare(g.snap, m) {
-		do = "bring the node back, or " + g.restoreOrForget(m.Volume)
+		state, back := "is down", "bring the node back, or "
+		if g.snap.IsCompromised(m.Primary.Node) {
+			state, back = "was removed after a break-in", ""
+		}
+		do = back + g.restoreOrForget(m.Volume)
 		if !m.Current {
 			do += ". If another node has a whole but stale copy, that copy then becomes the volume " + m.Volume + "_mirror-DATE"
 		}
-		return "node " + m.Primary.Hostname + " is down, and no other node with a current copy is ready", do
+		return "node " + m.Primary.Hostname + " " + state + ", and no other node with a current copy is ready", do
 	}
 	if home := g.databaseHome(); home != nil {
 		return fmt.Sprintf("node %s is down, and its tasks also need %v there", m.Primary.Hostname, home), "bring the node back. Otherwise " + home.WayOut()
