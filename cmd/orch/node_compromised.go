@@ -62,7 +62,6 @@ func endBreakIn(cmd *cobra.Command, c *cli.Daemon, req *api.BreakInRequest) erro
 			return err
 		}
 	}
-	var avoided []api.NodeID
 	req.Nodes = nil
 	for _, n := range plan.Nodes {
 		if n.ID == "" {
@@ -70,9 +69,8 @@ func endBreakIn(cmd *cobra.Command, c *cli.Daemon, req *api.BreakInRequest) erro
 			continue
 		}
 		req.Nodes = append(req.Nodes, string(n.ID))
-		avoided = append(avoided, n.ID)
 	}
-	if err := c.Avoid(avoided); err != nil {
+	if err := c.Avoid(plan.Nodes); err != nil {
 		return err
 	}
 	progress, err := cli.Call(cmd, c, api.CallEndBreakIn, req)
@@ -152,9 +150,9 @@ func describeCompromised(n api.CompromisedNode) string {
 	text := n.Hostname + " is removed already."
 	switch {
 	case n.Member && n.JoinedAt.IsZero():
-		text = n.Hostname + " is removed, and locked out."
+		text = n.Hostname + " will be removed and locked out."
 	case n.Member:
-		text = fmt.Sprintf("%s, a member since %s, is removed and locked out.", n.Hostname, humanize.Minute(n.JoinedAt))
+		text = fmt.Sprintf("%s, a member since %s, will be removed and locked out.", n.Hostname, humanize.Minute(n.JoinedAt))
 	case n.ID == "":
 		text = fmt.Sprintf("No node is called %s, so none is removed.", n.Hostname)
 	}
@@ -183,6 +181,9 @@ func printLosses(out io.Writer, b *api.BreakIn, verb string) {
 
 func printBreakInEnd(out io.Writer, b *api.BreakIn) {
 	printLosses(out, b, "have lost")
+	if len(b.LostUsers) > 0 {
+		fmt.Fprintln(out, "Tell these users now. Their old access still trusts the old CA, so the intruder could receive their commands and secrets.")
+	}
 	printList(out, "Only you can replace or review these:", b.Review)
 }
 

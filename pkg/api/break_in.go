@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"net/netip"
+	"time"
+)
 
 // BreakInRequest names compromised nodes. They are handled together, so that none gets the secrets that replace another's.
 type BreakInRequest struct {
@@ -18,6 +21,7 @@ type CompromisedNode struct {
 	// Member means that the node has not been removed yet. It has then joined at JoinedAt, if that is known.
 	Member     bool        `json:"member,omitempty"`
 	JoinedAt   time.Time   `json:"joinedAt,omitzero"`
+	Addr       netip.Addr  `json:"addr,omitzero"` // of a member
 	WasManager ManagerPast `json:"wasManager,omitempty"`
 	AsManager  bool        `json:"asManager,omitempty"` // the node counts as a manager
 	// Namesake is a removed node that had the member's name.

@@ -145,7 +145,7 @@ func (c *Daemon) HasStoredContext() bool {
 }
 
 // Avoid makes later calls use managers other than these nodes. It has no effect on a daemon of this machine.
-func (c *Daemon) Avoid(nodes []api.NodeID) error {
+func (c *Daemon) Avoid(nodes []api.CompromisedNode) error {
 	if c.opened == nil {
 		return nil
 	}

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"os"
 	"reflect"
 	"time"
@@ -103,10 +104,28 @@ func (o *Opened) writeFile(next *Access) (created string, _ error) {
 	return created, WriteFile(o.written, data)
 }
 
-// Avoid gives o a client that uses none of these nodes.
-func (o *Opened) Avoid(nodes []api.NodeID) error {
-	o.avoided = nodes
-	return o.reconnect(o.Access)
+// Avoid gives o a client that uses none of these nodes. Their machines also leave the context's ssh destinations,
+// because a login there could give the intruder a password or a forwarded agent. The last destination stays.
+func (o *Opened) Avoid(nodes []api.CompromisedNode) error {
+	next := *o.Access
+	next.SSH = maps.Clone(next.SSH)
+	for _, n := range nodes {
+		o.avoided = append(o.avoided, n.ID)
+		if len(next.SSH) > 1 {
+			delete(next.SSH, n.Addr.String())
+		}
+	}
+	if len(next.SSH) == len(o.Access.SSH) {
+		return o.reconnect(&next)
+	}
+	var err error
+	if o.tunnel, err = newTunnel(&next); err != nil {
+		return err
+	}
+	if o.contexts != nil {
+		_ = o.update(func(r *Access) { r.SSH = next.SSH }) // a read-only context must not delay the lock-out
+	}
+	return o.reconnect(&next)
 }
 
 // reconnect replaces the client by one with this access. The new client also knows the managers that the old one has learned.

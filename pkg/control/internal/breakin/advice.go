@@ -101,9 +101,10 @@ func workerSecrets(snap *api.Snapshot, nodes targets) []string {
 			secrets = append(secrets, secretsOf(svc)...)
 		}
 	}
-	step := "Replace the secrets, the passwords in the environment and the registry logins of each service that has run there, and check its data"
+	step := "Replace the secrets, the passwords in the environment and the registry logins of each service that has run there, and check its data. " +
+		"The node could also read each mirrored volume of which it had a copy"
 	if len(services) > 0 {
-		step += ". The last ones were " + strings.Join(services, ", ")
+		step += ". Its last services were " + strings.Join(services, ", ")
 	}
 	if len(secrets) > 0 {
 		step += ", with the secrets " + strings.Join(sortedSet(secrets), ", ")

@@ -26,6 +26,7 @@ func (s server) outline(snap *api.Snapshot, nodes targets) *api.BreakIn {
 		}
 		if t.member != nil {
 			node.Member, node.JoinedAt = true, t.member.JoinedAt
+			node.Addr = t.member.Addr
 		}
 		b.Nodes = append(b.Nodes, node)
 	}
