@@ -36,6 +36,7 @@ var promises = []corePart{
 		"TestVolumeOfLostNode", // a restored backup
 		"TestReleasedStore",    // the same from the last release, with the cluster's state
 		"TestMirrors",          // a mirror's failover
+		"TestBreakIn",          // the lock-out of an intruder with a manager's keys
 	}},
 }
 
