@@ -117,6 +117,8 @@ type NodeEntry struct {
 	Rebooting bool `json:"rebooting,omitempty"`
 	// RebootLoop: the machine shuts down or is off, and has done so too often in a row.
 	RebootLoop bool `json:"rebootLoop,omitempty"`
+	// OldAuthority: the node is down, and its last reported certificate is from a CA that the cluster has dropped.
+	OldAuthority bool `json:"oldAuthority,omitempty"`
 }
 
 // DeployRequest creates or updates a stack.

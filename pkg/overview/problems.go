@@ -146,6 +146,12 @@ func nodeProblem(n *api.NodeEntry, usage *api.ClusterUsage) (_ Problem, broken b
 			Why: "it seems to be in a reboot loop: at least three reboots in a row, each within five minutes of its return",
 			Do:  "if you have not asked for these reboots, `journalctl -b -1` there says what has",
 		}, true
+	case n.OldAuthority:
+		return Problem{
+			Kind: api.KindNode, Name: n.Hostname, State: "down", Cause: CauseNode, Code: api.ProblemNodeDown,
+			Why: "it has missed the replacement of the cluster's CA, so the other nodes refuse its certificate",
+			Do:  "run `orch node rm --await-volumes " + n.Hostname + "` here and `orch leave --force --await-volumes` there, and join it again",
+		}, true
 	case n.State != api.NodeReady && stillReports(n):
 		return Problem{
 			Kind: api.KindNode, Name: n.Hostname, State: "starts", Cause: CauseNode, Code: api.ProblemNodeDown,

@@ -27,6 +27,17 @@ var breakInDrills = []drill{
 		d.readmit(d.node(2), api.RoleWorker)
 		d.expectRunning("bank_db", "db:1")
 	}},
+	{code: api.ProblemNodeDown, name: "join again after a break-in", run: func(d drilling) {
+		d.node(3).powerOff()
+		d.sleep(d.ctx, 10*time.Second)
+		d.mustSay(d.must("node rm --compromised --was-manager --yes n2"), "lose access")
+		d.node(3).powerOn()
+		d.follow("`orch node rm --await-volumes n3`", func(p overview.Problem) {
+			d.typeAdvised(adviceOf(p), "orch node rm")
+			d.readmit(d.node(3), api.RoleWorker)
+		})
+		d.readmit(d.node(2), api.RoleWorker)
+	}},
 	{code: api.ProblemBreakInOpen, name: "repeat the command", run: func(d drilling) {
 		before := d.state.Cluster
 		d.node(3).killDaemon() // the command waits for this node between its two steps

@@ -25,6 +25,7 @@ func (s *Server) Nodes(_ context.Context, req *api.NodesRequest) (*api.NodeList,
 	for _, n := range nodes {
 		entry := api.NodeEntry{Node: *n, Leader: n.ID == leader, Voter: group.Counts(n), Behind: s.Tracker.Behind(n), Rebooting: planned.Reboots(n.ID)}
 		entry.RebootLoop = reboot.IsInLoop(snap, n.ID, s.Now())
+		entry.OldAuthority = n.State == api.NodeDown && hasDroppedIssuer(snap.Cluster, n)
 		_, entry.Acked = s.Tracker.Contact(n.ID)
 		if seen := s.Tracker.Heard(n.ID); !seen.IsZero() {
 			entry.SeenAgo = s.Now().Sub(seen).Round(time.Millisecond)
@@ -32,6 +33,12 @@ func (s *Server) Nodes(_ context.Context, req *api.NodesRequest) (*api.NodeList,
 		list.Nodes = append(list.Nodes, entry)
 	}
 	return list, nil
+}
+
+// hasDroppedIssuer reports whether a node's last reported certificate is from none of the cluster's authorities.
+func hasDroppedIssuer(cluster *api.Cluster, n *api.Node) bool {
+	issuer := n.Info.Issuer
+	return issuer != "" && issuer != cluster.Authority.ID() && issuer != cluster.Issuer().ID()
 }
 
 // UpdateNode changes a node's role, availability and labels.
