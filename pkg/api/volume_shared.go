@@ -82,6 +82,9 @@ func (s *Snapshot) localDespite(driver string) map[string]bool {
 // Has reports whether m's volume has the same content on every node. Name is its name with
 // placeholders filled in.
 func (s SharedVolumes) Has(m *Mount, name string) bool {
+	if m.Shared || len(s.Nodes[name]) > 0 {
+		return true
+	}
 	local, isSharedDriver := s.drivers[DriverName(m.Driver)]
-	return m.Shared || (isSharedDriver && !local[name]) || len(s.Nodes[name]) > 0
+	return isSharedDriver && !local[name]
 }
