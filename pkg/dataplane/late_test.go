@@ -56,7 +56,7 @@ func testLossesAtTheEnd(t *testing.T, c *cluster) {
 	}
 	for _, conn := range conns {
 		client := conn.LocalAddr().(*net.TCPAddr).AddrPort()
-		c.await(func() bool { return !c.remembers(c.nodes[0], client) }, "the flow from %s is remembered as if it were open", client)
+		c.await(func() bool { return !c.remembers(c.nodes[0], client) }, "the flow from %s is remembered as if it were open: %+v", client, c.openFlows(c.nodes[0], client))
 	}
 }
 
