@@ -38,5 +38,5 @@ func TestNodeNameEndsWithItsNode(t *testing.T) {
 	shown, _ := shownNode(o.Snapshot(), o.Snapshot().Nodes["n2"], "")
 	expect(t, "the name", shown.Spec.Name, "second")
 	o.must(change.RemoveNode{Node: "n2"})
-	expect(t, "records", o.Snapshot().Records, nil)
+	expect(t, "records", api.SortedKeys(o.Snapshot().Records), []api.RecordKey{"removed node/n2"})
 }
