@@ -25,10 +25,12 @@ func (f *files) importLegacy(dir string) error {
 	}
 	from := &legacyLog{}
 	if err := from.open(old); err != nil {
-		return errors.Join(fmt.Errorf("read the log of an earlier version: %w", err), from.Close())
+		_ = from.Close() // open may have left some files open
+		return fmt.Errorf("read the log of an earlier version: %w", err)
 	}
-	err := f.rewriteLog(dir, from)
-	if err := errors.Join(err, from.Close()); err != nil {
+	writeErr := f.rewriteLog(dir, from)
+	closeErr := from.Close()
+	if err := errors.Join(writeErr, closeErr); err != nil {
 		return fmt.Errorf("convert the log of an earlier version: %w", err)
 	}
 	return os.RemoveAll(old)
