@@ -11,7 +11,8 @@ import (
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
-// The command waits only for its own host names, and fails if one of them has a problem.
+// `orch http renew` waits only for the certificates that it was asked to replace. It fails if one of these
+// replacements fails.
 func TestHTTPRenew(t *testing.T) {
 	begun := &api.ReplacedCertificates{
 		Hosts: []string{"a.dev", "b.internal", "gone.dev"}, Unrouted: []string{"gone.dev"}, Irrevocable: []string{"b.internal"},

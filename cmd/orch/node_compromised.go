@@ -145,7 +145,8 @@ func printBreakInPlan(out io.Writer, plan *api.BreakIn) {
 	fmt.Fprintln(out, "The tasks of the other nodes keep serving, and you stay signed in.")
 }
 
-// describeCompromised says what happens to a node, and as what it counts.
+// describeCompromised returns the plan's line for a node. The line says whether the command removes the node, and
+// whether it treats the node as a manager or as a worker.
 func describeCompromised(n api.CompromisedNode) string {
 	text := n.Hostname + " is removed already."
 	switch {
