@@ -168,7 +168,7 @@ func (b *breakIn) intruderWith(t *testing.T, disk diskCopy) (in *intruder, certi
 }
 
 func (b *breakIn) testUsers(t *testing.T) {
-	saysNot(t, b.as(t, "ada", "node", "ls"), b.lost)
+	saysNot(t, b.as(t, "ada", "node", "ls"), " "+b.lost+" ") // the spaces keep the name from matching a part of an ID
 	// The context of bob leads to the removed node first, and then only to a manager that is left.
 	for _, node := range []string{b.lost, b.left[0]} {
 		b.as(t, "", "context", "update", "bob", "--manager", b.find(node).Addr.String())
@@ -297,7 +297,7 @@ func TestBreakInWorker(t *testing.T) {
 	c.awaitNoLink(t, lost, c.names(lost)...)
 	says(t, out, []string{"It has never been a manager", "- break_in_worker_outbound\n"})
 	saysNot(t, out, "the cluster's CA", "- break_in_worker_whole\n", "- break_in_worker_inbound\n")
-	saysNot(t, asAda("node", "ls"), lost)
+	saysNot(t, asAda("node", "ls"), " "+lost+" ")
 	why := c.run(t, "n1", "why", "break_in_worker_outbound")
 	says(t, why, []string{"0 of 1 tasks run", "was removed after a break-in"})
 	saysNot(t, why, "node back")
