@@ -140,12 +140,6 @@ func TestIndexHasFiveGroups(t *testing.T) {
 	}
 }
 
-// hasMoved reports whether a page only keeps a released address, and points to another page.
-func hasMoved(page string) bool {
-	text, err := fs.ReadFile(repository, page)
-	return err == nil && strings.HasPrefix(string(text), "# This page has moved\n")
-}
-
 func TestIndexListsEveryPage(t *testing.T) {
 	text, err := fs.ReadFile(repository, index)
 	if err != nil {
@@ -153,7 +147,7 @@ func TestIndexListsEveryPage(t *testing.T) {
 	}
 	listed := append(targets(index, string(text)), index)
 	err = fs.WalkDir(repository, "docs", func(file string, _ fs.DirEntry, err error) error {
-		if path.Ext(file) == ".md" && !slices.Contains(listed, file) && !hasMoved(file) {
+		if path.Ext(file) == ".md" && !slices.Contains(listed, file) {
 			t.Errorf("%s does not list %s", index, file)
 		}
 		return err
