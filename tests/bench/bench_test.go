@@ -65,7 +65,7 @@ func TestPaths(t *testing.T) {
 	}
 }
 
-// A short run of the part "thread" has the README's ratios.
+// A short run of the part "thread" has the README's ratio, and those of streams and downloads.
 func TestOneThread(t *testing.T) {
 	need.Root(t)
 	lacks := checkMachine()
@@ -74,9 +74,14 @@ func TestOneThread(t *testing.T) {
 	if err := measureOneThread(t.Context(), &figures.Report{Writer: &got}, options{shortRounds: 2, only: regexp.MustCompile("")}); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range []string{"connection", "stream", "download"} {
-		if !regexp.MustCompile(`(?m)^` + name + `: \D*\d+\.\d\d of .* \d+\.\d\d `).MatchString(got.String()) {
-			t.Errorf("the figure %s lacks a ratio:\n%s", name, &got)
+	for _, line := range []string{
+		`connection: \d+\.\d\d times `,
+		`\| upload to a published port +\| Swarm's mesh +\| \d+\.\d\d `,
+		`\| stream between tasks +\| the kernel's VXLAN +\| \d+\.\d\d `,
+		`\| cards without it, as in clouds +\| \d+\.\d\d +\| \d+\.\d\d `,
+	} {
+		if !regexp.MustCompile(`(?m)^` + line).MatchString(got.String()) {
+			t.Errorf("no line matches %s:\n%s", line, &got)
 		}
 	}
 }
@@ -156,7 +161,7 @@ other programs used over 5 % of the CPU time in every round of the figures with 
 	}
 }
 
-// A complete run has a figure for every cell of the users' tables, except for streams through HAProxy.
+// A complete run has a figure for every cell of the users' tables, except for streams and UDP through HAProxy.
 func TestFiguresForUsers(t *testing.T) {
 	tables := allTables(1)
 	r := newResult(figures.Machine{}, options{}, tables)
@@ -174,8 +179,22 @@ func TestFiguresForUsers(t *testing.T) {
 	r.finish()
 	var got strings.Builder
 	r.publish(&figures.Report{Writer: &got}, "2.6", true)
-	if strings.Count(got.String(), "| - ") != 2 || !strings.Contains(got.String(), "| **orch**, XDP                  | 50 ") {
+	if strings.Count(got.String(), "| - ") != 3 || !strings.Contains(got.String(), "| **orch**, XDP                  | 50 ") {
 		t.Error(got.String())
+	}
+	var others []string
+	for _, table := range r.otherPaths() {
+		for _, row := range table[1:] {
+			others = append(others, row[0])
+		}
+	}
+	want := []string{
+		"plain routing, straight to n2", "plain routing, replies straight from n2", "iptables DNAT + masquerade",
+		"iptables DNAT + masquerade, kernel VXLAN", "HAProxy, TCP mode, kernel VXLAN", "orch ingress, full cluster",
+		"least eBPF overlay, no state", "orch overlay, full cluster",
+	}
+	if diff := cmp.Diff(want, others); diff != "" {
+		t.Errorf("the paths for maintainers (-want +got):\n%s", diff)
 	}
 }
 

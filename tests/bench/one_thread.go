@@ -16,7 +16,7 @@ import (
 )
 
 // The part "thread" sees differences of a few percent, by the method of the package thread. It compares small
-// requests with the last release, and connections and streams with other networks. The README's ratios are from here.
+// requests with the last release, and connections and streams with other networks. The README's ratio is from here.
 
 func runOneThread(ctx context.Context, opt options) error {
 	program := figures.Program{Name: "thread", Write: opt.write, Partial: !opt.complete() || opt.against != nil}
@@ -99,7 +99,7 @@ func ratio(cost, base thread.Series, decimals int) string {
 	return fmt.Sprintf("%.*f", decimals, cost.Over(base).Median())
 }
 
-// compareRequests measures small requests with today's programs and with earlier ones.
+// compareRequests measures small requests with today's programs and with earlier ones. No page has its table.
 func compareRequests(ctx context.Context, out *figures.Report, all *rivals, opt options) error {
 	among := append([]*rival{all.today, all.again}, all.earlier...)
 	head := []string{"today's programs", "µs"}
@@ -131,7 +131,7 @@ func compareRequests(ctx context.Context, out *figures.Report, all *rivals, opt 
 			table.Add(append(cells, ratio(costs[0], costs[1], 3))...)
 		}
 	}
-	out.Block("requests", fmt.Sprintf("Median of %s interleaved rounds", figures.Count(opt.shortRounds)), table)
+	out.Print(fmt.Sprintf("Median of %s interleaved rounds", figures.Count(opt.shortRounds)), table)
 	fmt.Fprintf(out, "Target: at most 1.05 against %s.\n", released.Last)
 	return nil
 }
@@ -163,7 +163,7 @@ func compareNetworks(ctx context.Context, out *figures.Report, all *rivals, opt 
 	taskRequest := &pairing{"request between tasks", thread.RequestSteps, request, overlays}
 	taskStream := &pairing{"stream between tasks", streamSteps, stream(taskRoute, thread.Connection.Download), overlays}
 
-	shares := map[*pairing]map[*rival]string{}
+	var connectionShare string // of Swarm's time
 	table := figures.Table{{"", "compared with", "orch's time over that", "orch against itself"}}
 	for _, p := range []*pairing{connection, upload, taskRequest, taskStream} {
 		if !opt.only.MatchString(p.name) {
@@ -173,19 +173,18 @@ func compareNetworks(ctx context.Context, out *figures.Report, all *rivals, opt 
 		if err != nil {
 			return fmt.Errorf("%s: %w", p.name, err)
 		}
-		shares[p] = map[*rival]string{}
 		for i, other := range p.others {
-			shares[p][other] = ratio(costs[0], costs[2+i], 2)
-			table.Add(p.name, other.name, shares[p][other], ratio(costs[0], costs[1], 2))
+			share := ratio(costs[0], costs[2+i], 2)
+			table.Add(p.name, other.name, share, ratio(costs[0], costs[1], 2))
+			if p == connection && other == all.swarm {
+				connectionShare = share
+			}
 		}
 	}
 	out.Block("networks", fmt.Sprintf("Median of %s interleaved rounds, one thread", figures.Count(opt.shortRounds)), table)
 	fmt.Fprintln(out, "Target: a stream at most 0.85 of the kernel's VXLAN.")
 	if opt.complete() {
-		out.Inline("connection", "%s of Docker Swarm's mesh (rebuilt with DNAT in place of IPVS), %s of plain routing with Docker's firewall rules",
-			shares[connection][all.swarm], shares[connection][all.routing])
-		out.Inline("stream", "between containers %s of the kernel's VXLAN; an upload through a published port %s of Swarm's mesh",
-			shares[taskStream][all.vxlan], shares[upload][all.swarm])
+		out.Inline("connection", "%s times as much as with Swarm's load balancer", connectionShare)
 	}
 	return nil
 }
@@ -199,11 +198,10 @@ func compareDownloads(ctx context.Context, out *figures.Report, all *rivals, opt
 	for _, row := range []struct {
 		cards  string
 		change func(*rival) error // adds to the changes of the rows above
-		usual  bool
 	}{
-		{"cards with tunnel offload", func(*rival) error { return nil }, false},
-		{"cards without it, as in clouds", (*rival).withoutTunnelOffload, true},
-		{"the same, and plain TCP is segmented at no cost", (*rival).withFreeSegmentation, false},
+		{"cards with tunnel offload", func(*rival) error { return nil }},
+		{"cards without it, as in clouds", (*rival).withoutTunnelOffload},
+		{"the same, and plain TCP is segmented at no cost", (*rival).withFreeSegmentation},
 	} {
 		for _, r := range among {
 			if err := row.change(r); err != nil {
@@ -221,9 +219,6 @@ func compareDownloads(ctx context.Context, out *figures.Report, all *rivals, opt
 		}
 		older, newer := ratio(costs[1], costs[0], 2), ratio(costs[2], costs[0], 2)
 		table.Add(row.cards, older, newer, figures.Number(costs[0].Median()/chunk*1000), ratio(costs[2], costs[3], 2))
-		if row.usual {
-			out.Inline("download", "%s of Swarm's mesh with the features of Linux before 7.3, and %s with those of 7.3", older, newer)
-		}
 	}
 	out.Block("downloads", fmt.Sprintf("Median of %s interleaved rounds, one thread", figures.Count(rounds)), table)
 	fmt.Fprintln(out, "Target: 0.85 before Linux 7.3, on cards without tunnel offload.")

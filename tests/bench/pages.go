@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/orch-dev/orch/tests/bench/figures"
 )
@@ -9,7 +10,26 @@ import (
 // label is the name of a path for users.
 type label struct{ path, name string }
 
-// publish prints all figures for the maintainers' page, and a selection for users. haproxy is that program's version.
+// The paths of the users' page. The maintainers' page has the others.
+var (
+	ingressLabels = []label{
+		{plainPath, "plain routing"},
+		{swarmPath, "Swarm's mesh, rebuilt"},
+		{haproxyPath, "HAProxy, TCP mode"},
+		{ingressPath, "**orch**"},
+		{directPath, "**orch**, direct server return"},
+		{xdpPath, "**orch**, XDP"},
+	}
+	overlayLabels = []label{
+		{routedPath, "plain routing"},
+		{vxlanPath, "kernel VXLAN"},
+		{swarmOverlayPath, "Swarm's overlay, rebuilt"},
+		{overlayPath, "**orch**"},
+	}
+)
+
+// publish prints all figures. After a complete run, it also divides them between the users' page and the
+// maintainers' page. haproxy is that program's version.
 func (r *result) publish(out *figures.Report, haproxy string, complete bool) {
 	method := fmt.Sprintf("Median of %d interleaved rounds, %d connections, streams of %s GB; HAProxy %s",
 		r.Rounds, r.Connections, figures.Number(float64(r.StreamBytes)/1e9), haproxy)
@@ -17,7 +37,7 @@ func (r *result) publish(out *figures.Report, haproxy string, complete bool) {
 	for _, t := range r.Tables {
 		all = append(all, t.table())
 	}
-	out.Block("paths", method, all...)
+	out.Print(method, all...)
 	if r.disturbed() {
 		reason := fmt.Sprintf("other programs used over %.0f %% of the CPU time in every round of the figures with *: run again while nothing else runs", 100*figures.Noisy)
 		fmt.Fprintln(out, reason)
@@ -26,24 +46,27 @@ func (r *result) publish(out *figures.Report, haproxy string, complete bool) {
 	if !complete {
 		return
 	}
-	ingress := figures.Table{{"client to n1, service on n2", "µs per request", "µs per new connection", "ms per GB, upload", "download"}}
-	r.addRows(&ingress, []measure{keepAlive, newConnection, upload, download}, []label{
-		{plainPath, "plain routing"},
-		{swarmPath, "Swarm's mesh, rebuilt"},
-		{haproxyPath, "HAProxy, TCP mode"},
-		{ingressPath, "**orch**"},
-		{directPath, "**orch**, direct server return"},
-		{xdpPath, "**orch**, XDP"},
-	})
+	ingress := figures.Table{{"client to n1, service on n2", "µs per request", "µs per new connection", "ms per GB, upload", "download", "µs per UDP echo"}}
+	r.addRows(&ingress, []measure{keepAlive, newConnection, upload, download, datagrams}, ingressLabels)
 	overlay := figures.Table{{"task on n1 to task on n2", "µs per request", "µs per new connection", "ms per GB"}}
-	r.addRows(&overlay, []measure{keepAlive, newConnection, stream}, []label{
-		{routedPath, "plain routing"},
-		{vxlanPath, "kernel VXLAN"},
-		{swarmOverlayPath, "Swarm's overlay, rebuilt"},
-		{overlayPath, "**orch**"},
-	})
+	r.addRows(&overlay, []measure{keepAlive, newConnection, stream}, overlayLabels)
 	out.Block("cost", method, ingress, overlay)
-	out.Inline("machine", "%s", r.Machine.Short())
+	out.Block("paths", method, r.otherPaths()...)
+}
+
+// otherPaths returns the rows that the users' page lacks. It leaves out a table without such a row.
+func (r *result) otherPaths() (tables []figures.Table) {
+	forUsers := map[string]bool{}
+	for _, l := range slices.Concat(ingressLabels, overlayLabels) {
+		forUsers[l.path] = true
+	}
+	for _, t := range r.Tables {
+		table := slices.DeleteFunc(t.table(), func(row []string) bool { return forUsers[row[0]] })
+		if len(table) > 1 {
+			tables = append(tables, table)
+		}
+	}
+	return tables
 }
 
 // addRows adds a row for each path, with a cell for each measure.

@@ -1,5 +1,5 @@
 // Command absences measures how soon WordPress answers after an absence of its database's node, and what that costs
-// in a real power cut and in memory. It compares this version with the last release. It needs root, a Docker Engine,
+// in a real power cut and in memory. On the terminal, it compares this version with 0.4. It needs root, a Docker Engine,
 // and what `packaging/deps.sh bench` installs. It fails only if an operation does, or an acknowledged write is lost.
 package main
 
@@ -21,7 +21,7 @@ import (
 
 func main() {
 	rounds := flag.Int("rounds", 3, "absences of each kind")
-	cuts := flag.Int("cuts", 5, "power cuts")
+	cuts := flag.Int("cuts", 5, "power cuts, whose result is only printed; 0 leaves them out")
 	program := figures.Program{Name: "absences"}
 	figures.WriteFlag(flag.CommandLine, &program.Write)
 	flag.Parse()
@@ -43,21 +43,35 @@ func run(ctx context.Context, out *figures.Report, rounds, cuts int) error {
 			return err
 		}
 	}
-	times := func(s figures.Spread) string {
-		return figures.Duration(s.At(0.5)) + ", longest " + figures.Duration(s.At(1))
-	}
-	table := figures.Table{{"", "this version", before.commit}}
+	printComparison(out, now, before)
+	table := figures.Table{{"", "until the blog accepts a comment"}}
 	for _, a := range absences {
-		table.Add("after "+a.name, times(now.returns[a.name]), times(before.returns[a.name]))
+		table.Add("after "+a.name, times(now.returns[a.name]))
 	}
-	table.Add("a power cut", times(now.outages), times(before.outages))
-	table.Add("memory of an idle node", figures.Megabytes(now.memory), figures.Megabytes(before.memory))
-	out.Block("absences", fmt.Sprintf("Medians of %d absences and of %d power cuts; the mean of three managers", rounds, cuts), table)
+	out.Block("absences", fmt.Sprintf("Medians of %d absences", rounds), table)
 	fmt.Fprintln(out, "Target: at most 2 s after each absence.")
 	return nil
 }
 
-// measure builds the version, and runs its two labs.
+// printComparison prints the figures of both versions. The pages have a power cut from tests/bench/mirrors, and the
+// memory from tests/bench/control.
+func printComparison(out *figures.Report, now, before *version) {
+	table := figures.Table{{"", "this version", before.commit}}
+	for _, a := range absences {
+		table.Add("after "+a.name, times(now.returns[a.name]), times(before.returns[a.name]))
+	}
+	if now.cuts > 0 {
+		table.Add("a power cut", times(now.outages), times(before.outages))
+	}
+	table.Add("memory of an idle node", figures.Megabytes(now.memory), figures.Megabytes(before.memory))
+	out.Print(fmt.Sprintf("Medians of %d absences and of %d power cuts; the mean of three managers", now.rounds, now.cuts), table)
+}
+
+func times(s figures.Spread) string {
+	return figures.Duration(s.At(0.5)) + ", longest " + figures.Duration(s.At(1))
+}
+
+// measure builds the version, and runs its labs.
 func (v *version) measure(ctx context.Context) error {
 	dir, err := os.MkdirTemp("", "orch-bench-")
 	if err != nil {
@@ -76,6 +90,9 @@ func (v *version) measure(ctx context.Context) error {
 	}
 	if err := stack.OnLab(ctx, program, v.measureReturns); err != nil {
 		return err
+	}
+	if v.cuts <= 0 {
+		return nil
 	}
 	return stack.OnLab(ctx, program, v.measureCuts)
 }

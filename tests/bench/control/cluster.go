@@ -153,7 +153,7 @@ func (c *cluster) killed(ctx context.Context, out *figures.Report, table *figure
 	if len(took) > 0 {
 		fmt.Fprintf(out, "writes that were sent again because the killed leader had them: %d\n", unknown)
 		table.Add(took.Row("leader killed: next write accepted")...)
-		out.Inline("leader", "next write accepted after %s", figures.Duration(took.At(0.5)))
+		out.Inline("leader", "the cluster accepts changes again after %s", figures.Duration(took.At(0.5)))
 	}
 	return nil
 }

@@ -50,6 +50,6 @@ func (c *cluster) idle(ctx context.Context, out *figures.Report, opt options) er
 	}
 	manager, worker := roles[0].after, roles[2].after
 	out.Block("idle", fmt.Sprintf("All processes of a node (%s), for %s", strings.Join(manager.Commands, ", "), figures.Duration(opt.seconds)), table)
-	out.Inline("memory", "%s, %s", manager.Memory(), worker.Memory())
+	out.Inline("memory", "%s on a manager, %s on a worker", manager.Memory(), worker.Memory())
 	return c.idleTraffic(ctx, out, usual, opt)
 }

@@ -110,7 +110,6 @@ func memory(out *results, _ options) error {
 	if err != nil {
 		return err
 	}
-	out.row("kernel memory at default sizes", fmt.Sprintf("%.1f MB", float64(bytes)/(1<<20)), "100 frontends x 10 backends; counters are for each CPU")
 	out.Inline("maps", "%d MB", bytes>>20)
 	return nil
 }

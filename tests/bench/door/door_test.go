@@ -32,11 +32,12 @@ func TestShortRun(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	for times, lines := range map[int][]string{
-		2: { // for maintainers and for users
-			"request, HTTPS, ", "request, HTTP/2, ", "new TLS connection", "response of 1 MB, HTTPS, ",
+		// A CPU time has a line for the whole machine, and one for the proxy alone.
+		2: append([]string{"request, HTTPS, ", "request, HTTP/2, ", "new TLS connection", "response of 1 MB, HTTPS, "}, notForUsers...),
+		1: {
 			"median latency", "99th percentile", "MB, idle ", "MB, 20 HTTP/2 connections",
+			"an endpoint ", "a route ", "a certificate and ",
 		},
-		1: append([]string{"an endpoint ", "a route ", "a certificate and "}, notForUsers...),
 	} {
 		for _, want := range lines {
 			if strings.Count(string(out), "\n| "+want) != times {

@@ -12,23 +12,18 @@ import (
 type row struct {
 	name  string
 	cells []string
-	// details are the cells for maintainers.
-	details []string
+	// proxy has the CPU time of each proxy alone. It is nil if the row is no CPU time.
+	proxy []string
 }
 
 // addMedians adds a row with each contender's median.
 func (b *bench) addMedians(name string, byContender []series) {
-	cells := medians(byContender)
-	b.rows = append(b.rows, row{name, cells, cells})
+	b.rows = append(b.rows, row{name: name, cells: medians(byContender)})
 }
 
-// addCosts adds a row with the machine's CPU time. Its details also have the proxy's.
+// addCosts adds a row with the machine's CPU time, and the proxy's.
 func (b *bench) addCosts(name string, c costs) {
-	r := row{name: name + ", µs", cells: medians(c.machine)}
-	for i, proxy := range medians(c.proxy) {
-		r.details = append(r.details, fmt.Sprintf("%s (%s)", r.cells[i], proxy))
-	}
-	b.rows = append(b.rows, r)
+	b.rows = append(b.rows, row{name: name + ", µs", cells: medians(c.machine), proxy: medians(c.proxy)})
 }
 
 func medians(byContender []series) (cells []string) {
@@ -58,7 +53,7 @@ func (b *bench) titles(ctx context.Context) (titles []string, err error) {
 // notForUsers are the rows that only the maintainers' page has.
 var notForUsers = []string{"request, HTTP/1.1, µs", "response of 1 MB, HTTP/2, µs", "upload of 1 MB, HTTPS, µs", "upload of 1 MB, HTTP/2, µs"}
 
-// publish prints all rows for the maintainers' page, and a selection for users. The released front door has only its targets.
+// publish divides the figures between the users' page and the maintainers' page. The released front door has only its targets.
 func (b *bench) publish(out *figures.Report, titles []string) {
 	if len(b.rows) == 0 {
 		return
@@ -72,14 +67,20 @@ func (b *bench) publish(out *figures.Report, titles []string) {
 		}
 		return kept
 	}
-	all, some := figures.Table{current("", titles)}, figures.Table{current("", titles)}
+	forUsers := figures.Table{current("", titles)}
+	machine := figures.Table{current("the whole machine", titles)}
+	proxy := figures.Table{current("the proxy alone", titles)}
 	for _, r := range b.rows {
-		all.Add(current(r.name, r.details)...)
-		if !slices.Contains(notForUsers, r.name) {
-			some.Add(current(r.name, r.cells)...)
+		if slices.Contains(notForUsers, r.name) {
+			machine.Add(current(r.name, r.cells)...)
+		} else {
+			forUsers.Add(current(r.name, r.cells)...)
+		}
+		if r.proxy != nil {
+			proxy.Add(current(r.name, r.proxy)...)
 		}
 	}
-	method := fmt.Sprintf("Median of %d interleaved rounds, %d connections; latency at %s HTTPS requests a second", b.rounds, b.connections, figures.Count(b.rate))
-	out.Block("details", method, all)
-	out.Block("cost", method, some)
+	method := fmt.Sprintf("Median of %d interleaved rounds, %d connections", b.rounds, b.connections)
+	out.Block("cost", fmt.Sprintf("%s; latency at %s HTTPS requests a second", method, figures.Count(b.rate)), forUsers)
+	out.Block("details", method, machine, proxy)
 }

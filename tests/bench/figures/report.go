@@ -67,16 +67,25 @@ type Report struct {
 	refusal error
 }
 
-// Block prints tables with a line on their method, and keeps both for the block of this name. Block adds the
-// machine to the method.
+// Block is like Print, and also keeps the text for the block of this name.
 func (r *Report) Block(name, method string, tables ...Table) {
+	r.Print(method, tables...)
+	r.keep(name, "\n"+r.format(method, tables))
+}
+
+// Print prints tables with a line on their method and the machine, only to the terminal. It suits what no page may
+// have: targets, comparisons with earlier versions, and figures that another block has.
+func (r *Report) Print(method string, tables ...Table) {
+	fmt.Fprint(r, r.format(method, tables))
+}
+
+func (r *Report) format(method string, tables []Table) string {
 	var text strings.Builder
 	for _, t := range tables {
 		fmt.Fprintf(&text, "\n%v", t)
 	}
 	fmt.Fprintf(&text, "\n*%s; %s.*\n\n", method, r.Machine.Short())
-	fmt.Fprint(r, text.String())
-	r.keep(name, "\n"+text.String())
+	return text.String()
 }
 
 // Inline is like Block, for a few words inside a sentence or a cell.

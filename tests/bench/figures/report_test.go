@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/orch-dev/orch/tests/released"
 )
 
 func examplePages() map[string]string {
@@ -51,6 +53,7 @@ func measureDoor(r *Report) error {
 	r.Machine = Machine{Kernel: "6.18.2-cloud", CPUs: 2}
 	r.Block("cost", "Median of 5 rounds", Table{{"", "µs"}, {"request", "110"}})
 	r.Inline("headline", "$%d", 1)
+	r.Print("Only for the terminal", Table{{"", "target"}, {"request", "100"}})
 	return nil
 }
 
@@ -78,8 +81,10 @@ func TestWrite(t *testing.T) {
 			t.Fatal(err)
 		}
 		checkPages(t, root, want)
-		if !strings.Contains(out.String(), cost) {
-			t.Errorf("the terminal lacks the table:\n%s", &out)
+		for _, table := range []string{cost, "| request | 100    |"} {
+			if !strings.Contains(out.String(), table) {
+				t.Errorf("the terminal lacks %q:\n%s", table, &out)
+			}
 		}
 	}
 }
@@ -176,6 +181,22 @@ func TestEveryBlockHasAWriter(t *testing.T) {
 	slices.Sort(written)
 	if diff := cmp.Diff(marked, written); diff != "" {
 		t.Errorf("(-in the pages +in the programs):\n%s", diff)
+	}
+}
+
+// Targets and comparisons with earlier commits belong on the terminal.
+func TestBlocksHaveNoTargetsOrCommits(t *testing.T) {
+	pages, err := readPages("../../..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	unwanted := regexp.MustCompile(`\| (target|limit|at most|at least) +\||\b(` + strings.Join(released.Recorded, "|") + `)\b`)
+	for path, text := range pages {
+		for _, whole := range block.FindAllString(text, -1) {
+			if found := unwanted.FindString(whole); found != "" {
+				t.Errorf("%s: the block %s has %q; print that with Report.Print", path, opening.FindString(whole), found)
+			}
+		}
 	}
 }
 

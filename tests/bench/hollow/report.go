@@ -64,10 +64,15 @@ func megabytes(bytes uint64) string { return figures.Number(float64(bytes)/1e6) 
 func stepsTable(subjects ...*subject) figures.Table {
 	table := figures.Table{{"CPU time (allocated)", "node: a replaced task", "leader: its plans", "leader: accept an update", "heap: node, leader"}}
 	for _, s := range subjects {
-		end := s.samples[rig.Verify][0]
-		table.Add(s.String(), nodeReplaces.cell(s), leaderPlans.cell(s), leaderAccepts.cell(s), megabytes(end.NodeHeap)+", "+megabytes(end.LeaderHeap))
+		table.Add(s.String(), nodeReplaces.cell(s), leaderPlans.cell(s), leaderAccepts.cell(s), s.heaps())
 	}
 	return table
+}
+
+// heaps formats the heaps of the node and of the leader, at the end of the run.
+func (s *subject) heaps() string {
+	end := s.samples[rig.Verify][0]
+	return megabytes(end.NodeHeap) + ", " + megabytes(end.LeaderHeap)
 }
 
 // comparison has the clusters whose single steps are measured.
@@ -79,11 +84,16 @@ type comparison struct {
 func (c comparison) report(out *figures.Report, rounds int) {
 	method := fmt.Sprintf("Median of %d interleaved rounds, and of %d rounds with %s nodes", rounds, slowRounds, figures.Count(c.huge.Nodes))
 	forUsers := figures.Table{{"CPU time", "each node, for one replaced task", "the leader, to accept one stack's update"}}
+	forMaintainers := figures.Table{{
+		"", "node: allocated for a replaced task", "leader: CPU time of its plans (allocated)", "leader: allocated to accept an update", "heap: node, leader",
+	}}
 	for _, s := range []*subject{c.small, c.large, c.aged, c.huge} {
 		forUsers.Add(s.String(), nodeReplaces.time(s), leaderAccepts.time(s))
+		forMaintainers.Add(s.String(), megabytes(nodeReplaces.allocated(s)), leaderPlans.cell(s), megabytes(leaderAccepts.allocated(s)), s.heaps())
 	}
 	out.Block("sizes", method, forUsers)
-	out.Block("steps", method, stepsTable(c.releasedSmall, c.small, c.releasedLarge, c.large, c.aged, c.huge), c.ratios())
+	out.Block("steps", method, forMaintainers)
+	out.Print(method, stepsTable(c.releasedSmall, c.small, c.releasedLarge, c.large, c.aged, c.huge), c.ratios())
 	fmt.Fprintln(out, "Target: aged over fresh is at most 1.3.")
 }
 

@@ -132,7 +132,8 @@ func publish(out *figures.Report, method, ours string, deploy, scale, update *st
 		table.Add(s.what, figures.Duration(s.took[ours].At(0.5)), figures.Duration(s.took[swarmName].At(0.5)), figures.Duration(s.took[bareName].At(0.5)))
 	}
 	out.Block("deploys", method, table)
-	out.Inline("speed", "%.1f and %.1f of Docker Swarm's time", deploy.share(ours, swarmName), update.share(ours, swarmName))
+	out.Inline("speed", "%.1f and %.1f times as long as with Docker Swarm", deploy.share(ours, swarmName), update.share(ours, swarmName))
+	out.Inline("machine", "%s", out.Machine.Short())
 }
 
 // share returns the ratio of two contenders' medians.

@@ -65,7 +65,7 @@ func losses(ctx context.Context, out *figures.Report, table *figures.Table, vers
 	table.Add(failing[today].Row("node lost: last failed request")...)
 	table.Add(healing[today].Row("node lost: all replicas replaced")...)
 	table.Add(draining[today].Row("node drained, no request fails")...)
-	out.Inline("loss", "last failed request after %s, all replicas healthy elsewhere after %s",
+	out.Inline("loss", "requests stop failing after %s; its containers run elsewhere after %s",
 		figures.Duration(failing[today].At(0.5)), figures.Duration(healing[today].At(0.5)))
 	for _, o := range versions {
 		if err := o.remove(ctx); err != nil {

@@ -70,7 +70,7 @@ func wholeLoop(table *figures.Table, nodes, tasks int) error {
 		return fmt.Errorf("%d of %d tasks were placed", placed, tasks)
 	}
 	table.Add(fmt.Sprintf("all planners and the store: %s tasks on %s nodes", figures.Count(tasks), figures.Count(nodes)),
-		figures.Duration(took), "", fmt.Sprintf("%d plans, %d entries", plans, index))
+		figures.Duration(took), fmt.Sprintf("%d plans, %d entries", plans, index))
 	release()
 	return nil
 }

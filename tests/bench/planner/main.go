@@ -39,7 +39,7 @@ const memoryLimit = 3500 << 20
 
 func run(out *figures.Report, nodes, tasks, loaded, loop int) error {
 	debug.SetMemoryLimit(memoryLimit)
-	table := figures.Table{{"what", "time", "limit", "details"}}
+	table := figures.Table{{"what", "time", "details"}}
 	for _, n := range []int{nodes, loaded} {
 		if err := onLoaded(&table, nodes, n); err != nil {
 			return err
@@ -54,6 +54,7 @@ func run(out *figures.Report, nodes, tasks, loaded, loop int) error {
 		}
 	}
 	out.Block("times", "One run, unless a row names more", table)
+	fmt.Fprintln(out, "Targets: 20 ms for 10 more tasks; 60 s and 4 GB for a million tasks.")
 	return nil
 }
 
@@ -71,7 +72,7 @@ func atOnce(table *figures.Table, nodes, tasks int) error {
 		return err
 	}
 	table.Add(fmt.Sprintf("place %s tasks on %s nodes, with constraints and spread", figures.Count(tasks), figures.Count(nodes)),
-		figures.Duration(took), "60 s, 4 GB", fmt.Sprintf("%s of CPU, %.1f GB", figures.Duration(cpuTime()-cpu), peakGB()))
+		figures.Duration(took), fmt.Sprintf("%s of CPU, %.1f GB", figures.Duration(cpuTime()-cpu), peakGB()))
 	return nil
 }
 
@@ -101,7 +102,7 @@ func onLoaded(table *figures.Table, nodes, running int) error {
 	}
 	release()
 	table.Add(fmt.Sprintf("place 10 more tasks on %s nodes that run %s", figures.Count(nodes), figures.Count(running)),
-		figures.Duration(took.At(0.5)), "20 ms", fmt.Sprintf("median of %d; %s for the new state", len(took), figures.Duration(took.At(0.5)-planned.At(0.5))))
+		figures.Duration(took.At(0.5)), fmt.Sprintf("median of %d; %s for the new state", len(took), figures.Duration(took.At(0.5)-planned.At(0.5))))
 	return nil
 }
 

@@ -1,5 +1,5 @@
 // Command resync measures how soon a mirror's second copy is current again, and what the marks cost in speed. The joins
-// run on a lab with real daemons, and the speeds on the copies' processes alone, beside the last release's. It needs
+// run on a lab with real daemons, and the speeds on the copies' processes alone, beside those of 0.4. It needs
 // root, a Docker Engine, and what `packaging/deps.sh bench` installs. It prints each figure next to its target, and
 // fails only if an operation does, or a copy lacks a change.
 package main

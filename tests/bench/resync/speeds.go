@@ -56,14 +56,18 @@ func reportSpeeds(ctx context.Context, out *figures.Report, dir string, rounds i
 	addFiles("plain XFS", plain, "")
 	addFiles("`flush: self`", selfFlush, "0.5")
 	addFiles("the default", alwaysFlush, "")
-	blocks := figures.Table{{"with `flush: self`", "this version", released.Version04, "ratio"}}
+	blocks := figures.Table{{"with `flush: self`", "measured"}}
+	compared := figures.Table{{"with `flush: self`", released.Version04, "this version over that"}}
 	for _, w := range blockWorkloads {
 		rate := func(c contender) string { return figures.Number(w.amount / s[w.name][c].At(0.5).Seconds()) }
-		blocks.Add(w.name+", "+w.unit, rate(selfFlush), rate(releasedSelf), s.ratio(w.name, selfFlush, releasedSelf))
+		name := w.name + ", " + w.unit
+		blocks.Add(name, rate(selfFlush))
+		compared.Add(name, rate(releasedSelf), s.ratio(w.name, selfFlush, releasedSelf))
 	}
 	method := fmt.Sprintf("Medians of %d interleaved rounds; both copies on one disk, and linked over loopback", rounds)
 	out.Block("flush", method, printWithTargets(out, files))
 	out.Block("speeds", method, blocks)
+	out.Print(method, compared)
 	ages := s[lossAges][selfFlush]
 	losses := figures.Table{{"with `flush: self`", "median", "longest", "about"}}
 	losses.Add("age of the oldest file that a failover loses", figures.Duration(ages.At(0.5)), figures.Duration(ages.At(1)), "1 s")
