@@ -176,7 +176,9 @@ func (c *cluster) startManagers(ctx context.Context) error {
 	c.Replica.Forget(c.Replica.Index()) // as a real manager would have by now
 	background(ctx, "history", c.Replica.ForgetHistory)
 	c.Tracker.Lead(c.Replica.Raft.Term(), c.Replica.Snapshot().Nodes, time.Now())
+	initial := c.Features
 	for i := range c.servers {
+		c.Features = initial // control.New adds features of its own, and all servers share one Manager
 		c.servers[i].Server = control.New(control.Config{Manager: c.Manager})
 		if err := c.listen(ctx, i); err != nil {
 			return err
