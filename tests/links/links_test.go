@@ -18,23 +18,34 @@ import (
 var (
 	repository = os.DirFS("../..")
 
-	fenced   = regexp.MustCompile("(?ms)^```.*?^```$")
-	heading  = regexp.MustCompile(`(?m)^#+ (.+)$`)
-	notInID  = regexp.MustCompile(`[^\pL\pN_ -]`)
-	markdown = regexp.MustCompile(`\]\(([^):\s]+)\)`) // a relative link: it has no scheme
+	fenced    = regexp.MustCompile("(?ms)^```.*?^```$")
+	heading   = regexp.MustCompile(`(?m)^#+ (.+)$`)
+	anchorTag = regexp.MustCompile(`<a id="([^"]+)">`)
+	notInID   = regexp.MustCompile(`[^\pL\pN_ -]`)
+	markdown  = regexp.MustCompile(`\]\(([^):\s]+)\)`) // a relative link: it has no scheme
 	// mention is a page's path from the root of the repository, alone or in the project's URL.
 	mention = regexp.MustCompile(`(?:blob/main/|\.\./|[^\w/])(docs/[\w/-]+\.md(?:#[\w-]+)?)`)
 )
 
-// anchors returns the IDs that GitHub gives to the headings of a page.
-func anchors(page string) (ids []string) {
+// headingIDs returns the IDs that GitHub gives to the headings of a page.
+func headingIDs(page string) (ids []string) {
 	for _, match := range heading.FindAllStringSubmatch(fenced.ReplaceAllString(page, ""), -1) {
 		ids = append(ids, strings.ReplaceAll(notInID.ReplaceAllString(strings.ToLower(match[1]), ""), " ", "-"))
 	}
 	return ids
 }
 
-// resolves reports whether a file exists, and has the heading that follows "#".
+// anchors returns the IDs to which a link can lead. They are those of the headings, and those of <a id="…">, which keeps
+// the address of a former heading.
+func anchors(page string) []string {
+	ids := headingIDs(page)
+	for _, match := range anchorTag.FindAllStringSubmatch(fenced.ReplaceAllString(page, ""), -1) {
+		ids = append(ids, match[1])
+	}
+	return ids
+}
+
+// resolves reports whether a file exists, and has the anchor that follows "#".
 func resolves(root fs.FS, target string) bool {
 	file, anchor, _ := strings.Cut(target, "#")
 	if anchor == "" {
@@ -103,15 +114,23 @@ func TestBrokenLinksAreFound(t *testing.T) {
 	got, err := broken(fstest.MapFS{
 		"README.md":        {Data: []byte("[a](docs/guides/a.md#a-nodes-x-orch) [web](https://example.com/docs/b.md) [b](b.md)")},
 		"docs/guides/a.md": {Data: []byte("## A node's `x-orch`\n```\n# code\n```\n[up](../../README.md) [here](#a-nodes-x-orch) [no](#code)")},
+		"docs/guides/c.md": {Data: []byte(`- <a id="kept"></a>[kept](#kept) [lost](#lost)`)},
 		"main.go":          {Data: []byte("// See docs/guides/a.md and docs/a.md.\n// https://github.com/o/o/blob/main/docs/guides/a.md#gone")},
 	})
-	want := []string{"README.md: b.md", "docs/guides/a.md: docs/guides/a.md#code", "main.go: docs/a.md", "main.go: docs/guides/a.md#gone"}
+	want := []string{
+		"README.md: b.md",
+		"docs/guides/a.md: docs/guides/a.md#code",
+		"docs/guides/c.md: docs/guides/c.md#lost",
+		"main.go: docs/a.md",
+		"main.go: docs/guides/a.md#gone",
+	}
 	if diff := cmp.Diff(want, got); err != nil || diff != "" {
 		t.Errorf("%v (-want +got)\n%s", err, diff)
 	}
 }
 
-// Users' bookmarks, and released programs, alert rules and examples, have the addresses in testdata. So the lists only grow.
+// Users' bookmarks have the addresses in testdata. Released programs, alert rules and examples have those of named.txt,
+// so that list never loses a line.
 func TestReleasedAddresses(t *testing.T) {
 	for _, list := range []string{"pages.txt", "headings.txt", "named.txt"} {
 		text, err := os.ReadFile(path.Join("testdata", list))
@@ -121,7 +140,7 @@ func TestReleasedAddresses(t *testing.T) {
 		for line := range strings.Lines(string(text)) {
 			target := strings.TrimSpace(line)
 			if !strings.HasPrefix(target, "#") && !resolves(repository, target) {
-				t.Errorf("%s: %s does not exist: keep it, with a link to the new place of its text", list, target)
+				t.Errorf(`%s: %s does not exist: keep the page, or keep the heading as <a id="…"> beside a link to its text`, list, target)
 			}
 		}
 	}
@@ -135,7 +154,7 @@ func TestIndexHasFiveGroups(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []string{"the-manual", "start", "concepts", "guides", "operations", "reference"}
-	if diff := cmp.Diff(want, anchors(string(text))); diff != "" {
+	if diff := cmp.Diff(want, headingIDs(string(text))); diff != "" {
 		t.Errorf("headings of %s (-want +got)\n%s", index, diff)
 	}
 }
