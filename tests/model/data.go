@@ -187,7 +187,7 @@ var (
 		"orch knows a new volume from the moment when its node has reported it, usually within a second of the task's start.")
 	newerThanState = limit("newer-than-state", rowsKept, "guides/backup.md",
 		"If no node reports the newer data or a mark of it, the task starts on the old copy or with an empty volume.")
-	unmarkedCopies = limit("unmarked-copies", rowsKept, "guides/backup.md",
+	unmarkedCopies = limit("unmarked-copies", rowsKept, "reference/versions.md",
 		"Without marks, orch cannot always tell which of several copies is the newest, or to which replica a copy belongs.")
 )
 

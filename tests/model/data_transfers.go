@@ -101,8 +101,8 @@ func (w *world) leaveOpen(t *api.Transfer) {
 }
 
 var (
-	foreignBackupFirst = limit("foreign-backup-first", newestOffered, "guides/backup.md",
-		"But if version 0.3 has imported another cluster's backup, a restore takes it for one of this cluster.")
+	foreignBackupFirst = limit("foreign-backup-first", newestOffered, "reference/versions.md",
+		"If it has imported another cluster's backup, a restore takes that backup for one of this cluster.")
 	undoneRestoreUnknown = limit("undone-restore-unknown", newestOffered, "guides/backup.md",
 		"If you have undone a restore after the time of the state, the restore of a lost volume still skips the backups that the first one had replaced.")
 )
