@@ -31,8 +31,8 @@ var (
 		"A fault may have ended the canary that a command has left waiting.")
 	exitUnwatched = limit("exit-unwatched", successIsTrue, "reference/scheduling.md",
 		"Before that they watch new tasks for `update_config.monitor` (5 s); a first deploy watches only tasks without a health check.")
-	lostTaskRuns = limit("lost-task-runs-on", successIsTrue, "reference/scheduling.md",
-		"During a network failure they ran beside the new ones.")
+	lostTaskRuns = limit("lost-task-runs-on", successIsTrue, "reference/absences.md",
+		"It runs beside its successor until its node is back.")
 )
 
 // checkOutcome checks an order that has ended.
