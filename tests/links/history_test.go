@@ -47,3 +47,42 @@ func TestVersionRemarksAreFound(t *testing.T) {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
 }
+
+var (
+	// hexWord has the length of a commit's hash, short or whole. The IDs of orch and Docker have other lengths.
+	hexWord = regexp.MustCompile(`\b(?:[0-9a-f]{7,8}|[0-9a-f]{40})\b`)
+	// transcript is a session on a terminal, whose output may have the IDs of other programs.
+	transcript = regexp.MustCompile("(?ms)^```console$.*?^```$")
+)
+
+// commitHashes returns the hashes of commits that the pages name. A hash has both digits and letters.
+func commitHashes(pages []page) []string {
+	var faults []string
+	for _, p := range pages {
+		for _, word := range hexWord.FindAllString(transcript.ReplaceAllString(p.text, ""), -1) {
+			if strings.ContainsAny(word, "0123456789") && strings.ContainsAny(word, "abcdef") {
+				faults = append(faults, fmt.Sprintf("%s: %s", p.file, word))
+			}
+		}
+	}
+	return faults
+}
+
+func TestManualNamesNoCommit(t *testing.T) {
+	for _, fault := range commitHashes(readManual(t, repository)) {
+		t.Errorf("%s is the hash of a commit: state the present, or link to tests/released", fault)
+	}
+}
+
+func TestCommitHashesAreFound(t *testing.T) {
+	text := strings.Join([]string{
+		"Faster than 97ace29, with the seed 1000000 and the backup 8d20c6e1f7a4. It was defaced.",
+		"```text\nbench -against cb3ba012\n```",
+		"```console\n$ restic restore 5f0c9a1e\n```",
+	}, "\n")
+	got := commitHashes([]page{{"docs/a.md", text}})
+	want := []string{"docs/a.md: 97ace29", "docs/a.md: cb3ba012"}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got)\n%s", diff)
+	}
+}
