@@ -30,7 +30,7 @@ type promise struct {
 }
 
 var (
-	keepUnrecorded = limit("keep-unrecorded", backupsStay, "guides/upgrade.md",
+	keepUnrecorded = limit("keep-unrecorded", backupsStay, "reference/versions.md",
 		"A deploy with a shorter `keep`, also by a deployer, can then expire existing backups")
 	expiryUnjudged = blindSpot("expiry-unchecked", backupsStay,
 		"While a manager has version 0.3, the state records no policies. The model does not judge the expiry of the backups from that time.")
