@@ -19,6 +19,11 @@ func captures(pattern, text string) (found []string) {
 
 func set(names []string) []string { return slices.Compact(slices.Sorted(slices.Values(names))) }
 
+// readMakefiles returns the Makefile of a repository, and the file that it includes.
+func readMakefiles(t *testing.T, repository string) string {
+	return readFile(t, repository+"/Makefile") + readFile(t, repository+"/tests/long.mk")
+}
+
 // partCommands returns the arguments of all parts, a line for each.
 func partCommands() (lines string) {
 	for _, p := range slices.Concat(allTiers, nightly(1, 100), release) {
@@ -33,7 +38,7 @@ func TestEveryTargetIsInAPart(t *testing.T) {
 		"test-all", "test-nightly", "test-release", "test-times", // they have no tests of their own
 		"test-bpf", "test-kernel", // subsets of test and of test-kernels
 	)
-	if diff := cmp.Diff(set(captures(`^`+target+`:`, readFile(t, "../../Makefile"))), set(covered)); diff != "" {
+	if diff := cmp.Diff(set(captures(`^`+target+`:`, readMakefiles(t, "../.."))), set(covered)); diff != "" {
 		t.Errorf("test targets (-Makefile +parts.go):\n%s", diff)
 	}
 }
@@ -79,7 +84,7 @@ func TestOnlyTheGateIsCutToTheCore(t *testing.T) {
 func TestEveryLongTestIsInAPart(t *testing.T) {
 	const lists, name = `(?:LONG|ENGINES) ?= ?(\S+)`, `(Test\w+)`
 	names := func(text string) []string { return set(captures(name, strings.Join(captures(lists, text), " "))) }
-	if diff := cmp.Diff(names(readFile(t, "../../Makefile")), names(partCommands())); diff != "" {
+	if diff := cmp.Diff(names(readMakefiles(t, "../..")), names(partCommands())); diff != "" {
 		t.Errorf("LONG and ENGINES (-Makefile +parts.go):\n%s", diff)
 	}
 }
@@ -102,7 +107,7 @@ func TestNamedTestsExist(t *testing.T) {
 			return p.dir == dir && slices.ContainsFunc(p.tests, func(t test) bool { return re.MatchString(t.name) })
 		})
 	}
-	makefile := readFile(t, "Makefile")
+	makefile := readMakefiles(t, ".")
 	for _, variable := range []string{"LONG", "ENGINES"} {
 		makefile = strings.ReplaceAll(makefile, "$("+variable+")", captures(`^`+variable+` = (.*)`, makefile)[0])
 	}
