@@ -5,7 +5,8 @@
 # missing it does nothing, in well under a second.
 #
 #   packaging/deps.sh engine   what a node needs, and an engine that answers
-#   packaging/deps.sh test     that, and what the tests use
+#   packaging/deps.sh demo     that, and what make demo uses
+#   packaging/deps.sh test     engine, and what the tests use
 #   packaging/deps.sh apps     engine, and the real programs of make test-apps
 #   packaging/deps.sh tools    engine, and the real programs of make test-tools
 #   packaging/deps.sh dev      engine, and what regenerates the eBPF programs
@@ -22,8 +23,8 @@ die() { say "$*"; exit 1; }
 have() { command -v "$1" >/dev/null 2>&1; }
 
 case ${1:-} in
-engine | test | apps | tools | dev | bench | kernels | arm | mirrors | hosts) ;;
-*) die "usage: $0 engine|test|apps|tools|dev|bench|kernels|arm|mirrors|hosts" ;;
+engine | demo | test | apps | tools | dev | bench | kernels | arm | mirrors | hosts) ;;
+*) die "usage: $0 engine|demo|test|apps|tools|dev|bench|kernels|arm|mirrors|hosts" ;;
 esac
 
 # --- packages -----------------------------------------------------------------
@@ -380,6 +381,10 @@ main() {
 	need dockerd docker iptables ip nft restic rsync ssh
 	case $1 in
 	engine) (need_mirrors) || say "going on without mirrored volumes" ;;
+	demo)
+		need curl
+		(need_mirrors) || say "going on without mirrored volumes"
+		;;
 	test)
 		need_mirrors
 		need redis-server ethtool mkfs.ext4 docker-compose chromium mkfs.xfs mkfs.btrfs qemu-img tcpdump dpkg rpm rclone sysctl

@@ -1,8 +1,8 @@
 #!/bin/sh
 # Shows orch on this machine: a cluster of three nodes, the blog deployed on it,
 # its page fetched through every node, by port and by host name, a restart and a
-# backup of its database, and a power cut that loses no post. `make demo` runs it once orch is
-# built and a Docker Engine is there. It starts afresh each time, also after a run
+# backup of its database, and a power cut that loses no post. `make demo` runs it after
+# setup.sh. It starts afresh each time, also after a run
 # that was ended half way, and leaves the cluster up.
 #
 # ORCH is the program (bin/orch), LAB the lab's name (lab).
@@ -21,6 +21,9 @@ if [ -t 1 ]; then
 fi
 
 heading() { printf '\n%s== %s%s\n\n' "$bold" "$*" "$plain"; }
+
+# note explains output that looks like trouble, and quotes it. tests/docs fails for such output without a note.
+note() { printf '\nNote: %s\n' "$*"; }
 
 # lab and on show the command as one would type it, then run it.
 lab() {
@@ -44,15 +47,8 @@ die() {
 
 [ "$(id -u)" = 0 ] || die "the nodes are network namespaces, which needs root: use sudo"
 [ -x "$ORCH" ] || die "$ORCH is not there; build it with make build"
-if ! command -v curl >/dev/null 2>&1; then
-	for install in 'apt-get install -qq -y curl' 'dnf install -q -y curl' 'apk add -q curl' 'pacman -S -q --noconfirm curl'; do
-		! command -v "${install%% *}" >/dev/null 2>&1 || $install >/dev/null 2>&1 || true
-	done
-	command -v curl >/dev/null 2>&1 || die "install curl, then run this again"
-fi
-
-heading "The images, built here: no registry is needed"
-"$here/images.sh"
+command -v curl >/dev/null 2>&1 || die "install curl, then run this again"
+"$here/images.sh" >/dev/null # after setup.sh, this has nothing to do
 
 heading "A cluster of three nodes on this machine"
 # What an earlier run left behind, whole or not, is in the way.
@@ -61,8 +57,10 @@ lab up
 
 heading "The blog, deployed from its compose file"
 on n1 orch deploy -c examples/blog/compose.yaml blog
+note '"only one machine has the data" is true so far. A backup and a second copy follow below.'
 echo
 on n1 orch node ls
+note '"IF LOST" is a forecast for each machine. "data-loss" marks the one with the posts.'
 echo
 on n1 orch service ls
 echo
@@ -132,6 +130,7 @@ reader=$!
 on n1 orch restart blog_db
 : >"$statuses.end"
 wait $reader
+note 'The old database answers its open connections first: "its stop signal waits" for them. New clients wait for the new one.'
 ! grep -v '^200 ' "$statuses" >&2 || die "requests failed while the database restarted"
 echo
 echo "All $(wc -l <"$statuses") requests meanwhile were answered. The slowest took $(sort -k2 -n "$statuses" | awk 'END { printf "%.1f", $2 }') s."
@@ -149,7 +148,7 @@ if command -v restic >/dev/null 2>&1; then
 	echo
 	on n1 orch volume backup blog_posts
 else
-	echo "Skipped: restic is not installed."
+	note 'This part is skipped, because restic is not installed.'
 fi
 
 heading "The database survives its node"
@@ -167,13 +166,17 @@ await_second_copy() {
 if refusal=$("$ORCH" lab --name "$LAB" exec n1 -- orch deploy --plan $files -c examples/blog/compose.mirror.yaml blog 2>&1); then
 	files="$files -c examples/blog/compose.mirror.yaml"
 	on n1 orch deploy $files blog
+	note 'The warning is expected. When a volume "becomes mirrored", its database restarts once, and the files are copied.'
 	await_second_copy
 	echo
 	on n1 orch volume ls
+	note 'The volume "blog_posts_plain" has the files from before the mirror. orch deletes no data by itself.'
 	database=$(node_with current)
 	survivor=$(echo "$nodes" | grep -v "^$database=" | head -n 1)
 	patient="curl -sS --fail --max-time 2 --retry 60 --retry-delay 1 --retry-all-errors"
 	client $patient -o /dev/null -d 'title=Just before the power cut' "http://${survivor#*=}:8080/posts" || die "the last post was not taken"
+	echo
+	echo "Now comes a power cut on $database, which runs the database."
 	echo
 	began=$(date +%s)
 	lab kill "$database"
@@ -186,7 +189,7 @@ if refusal=$("$ORCH" lab --name "$LAB" exec n1 -- orch deploy --plan $files -c e
 	"$ORCH" lab --name "$LAB" exec "${survivor%%=*}" -- orch deploy $files blog >/dev/null # waits until everything runs
 	on n1 orch volume ls
 else
-	echo "Skipped: $refusal"
+	note "This part is skipped, because this machine cannot mirror a volume: $refusal"
 fi
 
 heading "The cluster is up. What to try next"
@@ -195,6 +198,9 @@ cat <<EOF
   $ORCH lab$named exec client -- curl -s http://${last#*=}:8080/whoami
   VERSION=2 $ORCH lab$named exec n1 -- orch deploy $files blog
   $ORCH lab$named exec n1 -- orch why blog_db
+  $ORCH lab$named kill n3
+  $ORCH lab$named exec n1 -- orch doctor
+  $ORCH lab$named start n3
 
 Take it down with:
 

@@ -132,7 +132,10 @@ func follow(t *testing.T, steps []step) {
 			step.command = strings.ReplaceAll(step.command, example, value)
 		}
 		if len(step.on) == 0 {
-			step.run(t, s.here)
+			printed := step.run(t, s.here)
+			if step.command == "make demo" {
+				checkDemo(t, printed)
+			}
 		}
 		for _, name := range step.on {
 			m := s.machines[name]

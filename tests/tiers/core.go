@@ -27,7 +27,7 @@ var core = slices.Concat(promises, bestValue, wholePackages(
 // promises are what no change may break, whatever it costs to check.
 var promises = []corePart{
 	// The README's demo, from a fresh clone.
-	{tier: need.System, dir: "./tests/docs", tests: []string{"TestDocs"}, without: []string{"TestDocs/^(get-started|from-compose|laptop)$"}},
+	{tier: need.System, dir: "./tests/docs", tests: []string{"TestDocs", "TestDemoSetUp"}, without: []string{"TestDocs/^(get-started|from-compose|laptop)$"}},
 	// A lost node and a lost leader, beside deploys and all kinds of traffic. TestDataplane has XDP.
 	{tier: need.Labs, dir: "./tests/e2e", tests: []string{"TestTraffic"}, without: []string{"TestTraffic/^xdp$"}},
 	{tier: need.Labs, dir: "./tests/e2e", tests: []string{
