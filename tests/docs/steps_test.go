@@ -112,6 +112,7 @@ var changing = []struct {
 	{regexp.MustCompile(`\d{4}-\d\d-\d\d \d\d:\d\d`), "MINUTE"},
 	{regexp.MustCompile(`\d\d:\d\d:\d\d\.\d{3}`), "CLOCK"},
 	{regexp.MustCompile(`\(\d+\.\d s\)`), "(TIME)"},
+	{regexp.MustCompile(`\bAfter \d+ s\b`), "After TIME"},
 	{keptSuffix, "KEPT"},
 	{regexp.MustCompile(`plain-\d{8}-\d{6}`), "PLAIN"},
 	{regexp.MustCompile(`\b\d+(\.\d+)? [KM]?i?B\b`), "SIZE"},
