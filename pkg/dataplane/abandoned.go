@@ -59,7 +59,7 @@ func (d *Dataplane) idleSessions(idle time.Duration) (map[taskAddress]idleSessio
 		}
 		all[at][api.ConnectionID{Client: client, Port: be16(k.BackendPort)}] = unused
 	}
-	v4, v6 := d.maps["sessions"], d.maps["sessions6"]
+	v4, v6 := d.maps[bpf.OrchMapSessions], d.maps[bpf.OrchMapSessions6]
 	err = errors.Join(
 		each(v4, func(k bpf.OrchSessionKey, v bpf.OrchSession) {
 			add(k, v, addrPort(k.Client, k.ClientPort), addrOf(k.Backend), func() bool {

@@ -60,7 +60,7 @@ func (d *Dataplane) apply(ctx context.Context, plan api.NetworkPlan) error {
 		}
 		want = wanted(plan, have, d.mtu)
 	}
-	if err := put(d.maps["net_pairs"], have.pairs, between); err != nil {
+	if err := put(d.maps[bpf.OrchMapNetPairs], have.pairs, between); err != nil {
 		return err
 	}
 	if err := d.add(have, want); err != nil {
@@ -72,7 +72,7 @@ func (d *Dataplane) apply(ctx context.Context, plan api.NetworkPlan) error {
 		}
 	}
 	attachErr := d.attachDevices(want)
-	if err := errors.Join(d.remove(have, want), del(d.maps["net_pairs"], between, want.pairs)); err != nil {
+	if err := errors.Join(d.remove(have, want), del(d.maps[bpf.OrchMapNetPairs], between, want.pairs)); err != nil {
 		return err
 	}
 	d.have, d.plan = want, &plan
@@ -95,7 +95,7 @@ func (d *Dataplane) current() (*state, error) {
 // pairsBetween returns the pairs that are needed while the maps change. It fails if the map
 // has no room for the plan's own pairs.
 func (d *Dataplane) pairsBetween(have, want *state) (map[bpf.OrchNetPair]uint32, error) {
-	room := int(d.maps["net_pairs"].MaxEntries())
+	room := int(d.maps[bpf.OrchMapNetPairs].MaxEntries())
 	if len(want.pairs) > room {
 		return nil, fmt.Errorf("%d pairs of sets of networks, but the data plane has room for %d: use fewer different combinations of networks on this node", len(want.pairs), room)
 	}
@@ -124,7 +124,7 @@ func (d *Dataplane) requestSweep() {
 // add writes new and changed entries. It writes an entry before any other entry that refers to it.
 func (d *Dataplane) add(have, want *state) error {
 	if node := nodeToAdd(have, want); have.node != node && want.node.Underlay != 0 {
-		if err := d.maps["node_config"].Put(uint32(0), node); err != nil {
+		if err := d.maps[bpf.OrchMapNodeConfig].Put(uint32(0), node); err != nil {
 			return fmt.Errorf("update node_config: %w", err)
 		}
 	}
@@ -132,20 +132,20 @@ func (d *Dataplane) add(have, want *state) error {
 		return err
 	}
 	if err := errors.Join(
-		put(d.maps["members"], have.members, want.members),
-		put(d.maps["floating"], have.floating, want.floating),
-		put(d.maps["net_pairs"], have.pairs, want.pairs),
-		put(d.maps["endpoints"], have.endpoints, want.endpoints),
-		put(d.maps["backends"], have.backends, want.backends),
+		put(d.maps[bpf.OrchMapMembers], have.members, want.members),
+		put(d.maps[bpf.OrchMapFloating], have.floating, want.floating),
+		put(d.maps[bpf.OrchMapNetPairs], have.pairs, want.pairs),
+		put(d.maps[bpf.OrchMapEndpoints], have.endpoints, want.endpoints),
+		put(d.maps[bpf.OrchMapBackends], have.backends, want.backends),
 	); err != nil {
 		return err
 	}
-	if err := d.writeTables(d.maps["tables"], have.tables, want.tables); err != nil {
+	if err := d.writeTables(d.maps[bpf.OrchMapTables], have.tables, want.tables); err != nil {
 		return err
 	}
 	have4, have6 := byFamily(have.frontends)
 	want4, want6 := byFamily(want.frontends)
-	return errors.Join(put(d.maps["frontends"], have4, want4), put(d.maps["frontends6"], have6, want6))
+	return errors.Join(put(d.maps[bpf.OrchMapFrontends], have4, want4), put(d.maps[bpf.OrchMapFrontends6], have6, want6))
 }
 
 // remove deletes entries in the opposite order. Ids are reused, so the counters of a deleted
@@ -153,19 +153,19 @@ func (d *Dataplane) add(have, want *state) error {
 func (d *Dataplane) remove(have, want *state) error {
 	have4, have6 := byFamily(have.frontends)
 	want4, want6 := byFamily(want.frontends)
-	if err := errors.Join(del(d.maps["frontends"], have4, want4), del(d.maps["frontends6"], have6, want6)); err != nil {
+	if err := errors.Join(del(d.maps[bpf.OrchMapFrontends], have4, want4), del(d.maps[bpf.OrchMapFrontends6], have6, want6)); err != nil {
 		return err
 	}
 	tables := gone(have.tables, want.tables)
-	if err := deleteTables(d.maps["tables"], tables); err != nil {
+	if err := deleteTables(d.maps[bpf.OrchMapTables], tables); err != nil {
 		return err
 	}
 	for _, id := range tables {
 		delete(d.gaps.waited, id)
-		if err := clearStats[bpf.OrchStats](d.maps, "frontend_stats", id); err != nil {
+		if err := clearStats[bpf.OrchStats](d.maps, bpf.OrchMapFrontendStats, id); err != nil {
 			return err
 		}
-		if err := clearStats[bpf.OrchHandshakes](d.maps, "handshakes", id); err != nil {
+		if err := clearStats[bpf.OrchHandshakes](d.maps, bpf.OrchMapHandshakes, id); err != nil {
 			return err
 		}
 		if err := d.clearServedPort(id); err != nil {
@@ -173,19 +173,19 @@ func (d *Dataplane) remove(have, want *state) error {
 		}
 	}
 	for _, id := range gone(have.backends, want.backends) {
-		if err := d.maps["backends"].Put(id, bpf.OrchBackend{}); err != nil {
+		if err := d.maps[bpf.OrchMapBackends].Put(id, bpf.OrchBackend{}); err != nil {
 			return fmt.Errorf("delete backend %d: %w", id, err)
 		}
 		if err := d.keepTotal(id, have.endpoints[have.backends[id].Addr].Node); err != nil {
 			return err
 		}
-		if err := clearStats[bpf.OrchStats](d.maps, "backend_stats", id); err != nil {
+		if err := clearStats[bpf.OrchStats](d.maps, bpf.OrchMapBackendStats, id); err != nil {
 			return err
 		}
-		if err := d.maps["handshake_sums"].Put(id, bpf.OrchHandshakeSum{}); err != nil {
+		if err := d.maps[bpf.OrchMapHandshakeSums].Put(id, bpf.OrchHandshakeSum{}); err != nil {
 			return fmt.Errorf("clear handshake_sums: %w", err)
 		}
-		if err := d.maps["failures"].Put(id, uint64(0)); err != nil {
+		if err := d.maps[bpf.OrchMapFailures].Put(id, uint64(0)); err != nil {
 			return fmt.Errorf("clear failures: %w", err)
 		}
 		if err := d.clearOutcomes(id); err != nil {
@@ -197,19 +197,19 @@ func (d *Dataplane) remove(have, want *state) error {
 	}
 	members := gone(have.members, want.members)
 	if err := errors.Join(
-		deleteKeys(d.maps["hops"], members),
-		deleteKeys(d.maps["departed"], members),
-		del(d.maps["endpoints"], have.endpoints, want.endpoints),
-		del(d.maps["net_pairs"], have.pairs, want.pairs),
-		del(d.maps["floating"], have.floating, want.floating),
-		del(d.maps["members"], have.members, want.members),
+		deleteKeys(d.maps[bpf.OrchMapHops], members),
+		deleteKeys(d.maps[bpf.OrchMapDeparted], members),
+		del(d.maps[bpf.OrchMapEndpoints], have.endpoints, want.endpoints),
+		del(d.maps[bpf.OrchMapNetPairs], have.pairs, want.pairs),
+		del(d.maps[bpf.OrchMapFloating], have.floating, want.floating),
+		del(d.maps[bpf.OrchMapMembers], have.members, want.members),
 		d.removeRules(&have.rules, &want.rules),
 		d.detachDevices(want),
 	); err != nil {
 		return err
 	}
 	if want.node.Underlay == 0 && have.node.Underlay != 0 || nodeToAdd(have, want) != want.node {
-		if err := d.maps["node_config"].Put(uint32(0), want.node); err != nil {
+		if err := d.maps[bpf.OrchMapNodeConfig].Put(uint32(0), want.node); err != nil {
 			return fmt.Errorf("clear node_config: %w", err)
 		}
 	}

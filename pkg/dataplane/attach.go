@@ -215,7 +215,7 @@ func (d *Dataplane) attachEntrances() error {
 		case d.entrances == nil:
 			wanted[a.Ifindex] = true
 		case !wanted[a.Ifindex]:
-			errs = append(errs, d.links.Detach(a), deleteKeys(d.maps["entrances"], []uint32{uint32(a.Ifindex)}))
+			errs = append(errs, d.links.Detach(a), deleteKeys(d.maps[bpf.OrchMapEntrances], []uint32{uint32(a.Ifindex)}))
 		}
 	}
 	for ifindex := range wanted {
@@ -231,7 +231,7 @@ func (d *Dataplane) attachEntrances() error {
 func (d *Dataplane) describeEntrance(e api.Entrance) error {
 	flags := flag(e.Clients, bpf.OrchEntranceFlagsENTRANCE_CLIENTS) | flag(e.Nodes, bpf.OrchEntranceFlagsENTRANCE_NODES) |
 		flag(e.Bare, bpf.OrchEntranceFlagsENTRANCE_BARE)
-	if err := d.maps["entrances"].Put(uint32(e.IfIndex), flags); err != nil {
+	if err := d.maps[bpf.OrchMapEntrances].Put(uint32(e.IfIndex), flags); err != nil {
 		return fmt.Errorf("update entrances: %w", err)
 	}
 	return nil

@@ -91,13 +91,13 @@ func (d *Dataplane) amend(plan api.NetworkPlan, changed []api.Frontend) error {
 		want.addBackends(f, have.frontends[frontendKey(f.FrontendKey)].Id, have)
 	}
 	d.have, d.last = nil, nil // to be read again if a step fails
-	if err := d.maps["node_config"].Put(uint32(0), want.node); err != nil {
+	if err := d.maps[bpf.OrchMapNodeConfig].Put(uint32(0), want.node); err != nil {
 		return fmt.Errorf("update node_config: %w", err)
 	}
-	if err := put(d.maps["backends"], have.backends, want.backends); err != nil {
+	if err := put(d.maps[bpf.OrchMapBackends], have.backends, want.backends); err != nil {
 		return err
 	}
-	if err := d.writeTables(d.maps["tables"], have.tables, want.tables); err != nil {
+	if err := d.writeTables(d.maps[bpf.OrchMapTables], have.tables, want.tables); err != nil {
 		return err
 	}
 	have.node = want.node

@@ -61,7 +61,7 @@ func TestTunnelledBytes(t *testing.T) {
 		}
 		key := bpf.OrchSessionKey{Client: be32(client), Backend: be32(task), ClientPort: be16(51000), BackendPort: be16(80), Proto: 6}
 		var s bpf.OrchSession
-		if err := there.maps["brief_sessions"].Lookup(key, &s); err != nil {
+		if err := there.maps[bpf.OrchMapBriefSessions].Lookup(key, &s); err != nil {
 			t.Fatalf("dsr %v: no session: %v", tt.dsr, err)
 		}
 		if asked := s.Flags&bpf.OrchSeenSEEN_DSR != 0; asked != tt.dsr || s.Via != be32(a) {
@@ -169,7 +169,7 @@ func loadedFrom(t *testing.T, cfg Config, spec *ebpf.CollectionSpec, plan api.Ne
 		t.Fatal(err)
 	}
 	d := &Dataplane{cfg: cfg, uplink: 1, spec: spec, pins: set, maps: set.Maps}
-	d.calls.calls, d.calls.resolved = d.maps["calls"], d.maps["resolved"]
+	d.calls.calls, d.calls.resolved = d.maps[bpf.OrchMapCalls], d.maps[bpf.OrchMapResolved]
 	nothing, err := d.read()
 	if err != nil {
 		t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cilium/ebpf"
 
+	"github.com/orch-dev/orch/bpf"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -41,7 +42,7 @@ type CallPins struct{ Calls, Resolved string }
 
 // CallPins returns the paths for CallLog.Open. They exist after the first Apply at the latest.
 func (d *Dataplane) CallPins() CallPins {
-	return CallPins{Calls: d.pins.Path("calls"), Resolved: d.pins.Path("resolved")}
+	return CallPins{Calls: d.pins.Path(bpf.OrchMapCalls), Resolved: d.pins.Path(bpf.OrchMapResolved)}
 }
 
 var errNoCallMaps = errors.New("the maps of the data plane are not open")

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 
+	"github.com/orch-dev/orch/bpf"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -54,10 +55,10 @@ func check(plan api.NetworkPlan, cfg Config) error {
 		what      string
 		have, max int
 	}{
-		{"members", len(plan.Members), int(cfg.MaxMembers)},
-		{"endpoints", len(plan.Endpoints), int(cfg.MaxEndpoints)},
-		{"frontends", len(plan.Frontends), int(cfg.MaxFrontends) - 1}, // id 0 is not used
-		{"backends", backends, int(cfg.MaxBackends) - 1},
+		{bpf.OrchMapMembers, len(plan.Members), int(cfg.MaxMembers)},
+		{bpf.OrchMapEndpoints, len(plan.Endpoints), int(cfg.MaxEndpoints)},
+		{bpf.OrchMapFrontends, len(plan.Frontends), int(cfg.MaxFrontends) - 1}, // id 0 is not used
+		{bpf.OrchMapBackends, backends, int(cfg.MaxBackends) - 1},
 		{"tasks with a reach", callers, api.MaxCallers},
 	} {
 		if limit.have > limit.max {

@@ -11,6 +11,14 @@ import (
 
 // The counters of low ids are in per-CPU arrays. The programs create those of higher ids in hash maps: see stats.h.
 
+// moreCounters has the hash map of each array.
+var moreCounters = map[string]string{
+	bpf.OrchMapFrontendStats: bpf.OrchMapMoreFrontendStats,
+	bpf.OrchMapBackendStats:  bpf.OrchMapMoreBackendStats,
+	bpf.OrchMapHandshakes:    bpf.OrchMapMoreHandshakes,
+	bpf.OrchMapReplyStats:    bpf.OrchMapMoreReplyStats,
+}
+
 // readCounter reads the value that each CPU has for an id. It may return none if nothing was counted.
 func readCounter[V any](maps map[string]*ebpf.Map, name string, id uint32) ([]V, error) {
 	low := maps[name]
@@ -20,7 +28,7 @@ func readCounter[V any](maps map[string]*ebpf.Map, name string, id uint32) ([]V,
 	if id < low.MaxEntries() {
 		return perCPU[V](low, id)
 	}
-	values, err := perCPU[V](maps["more_"+name], id)
+	values, err := perCPU[V](maps[moreCounters[name]], id)
 	if errors.Is(err, ebpf.ErrKeyNotExist) {
 		return nil, nil
 	}
@@ -42,7 +50,7 @@ func clearStats[V any](maps map[string]*ebpf.Map, name string, id uint32) error 
 		return nil
 	}
 	if id >= low.MaxEntries() {
-		return deleteKeys(maps["more_"+name], []uint32{id})
+		return deleteKeys(maps[moreCounters[name]], []uint32{id})
 	}
 	cpus, err := ebpf.PossibleCPU()
 	if err != nil {
@@ -60,7 +68,7 @@ func (d *Dataplane) clearReplies(have, want *state) error {
 		if e.Slot == 0 || want.endpoints[addr].Slot == e.Slot {
 			continue
 		}
-		if err := clearStats[bpf.OrchCounter](d.maps, "reply_stats", e.Slot); err != nil {
+		if err := clearStats[bpf.OrchCounter](d.maps, bpf.OrchMapReplyStats, e.Slot); err != nil {
 			return err
 		}
 	}

@@ -156,7 +156,7 @@ func newCountedSite(t *testing.T) *countedSite {
 		t.Fatal(err)
 	}
 	// The loader chooses these constants by the kernel. The counts are for those of Linux 6.1 to 7.2.
-	for name, value := range map[string]bool{"keeps_marks": true, "peer_keeps_mtu": false} {
+	for name, value := range map[string]bool{bpf.OrchVarKeepsMarks: true, bpf.OrchVarPeerKeepsMtu: false} {
 		if err := spec.Variables[name].Set(value); err != nil {
 			t.Fatal(err)
 		}
@@ -337,7 +337,7 @@ func (s *countedSite) countOthers() {
 func (s *countedSite) countMergeDevice() {
 	const secret = 0x1122334455667702
 	perCPU := slices.Repeat([]bpf.OrchUnmarking{{Secret: secret}}, ebpf.MustPossibleCPU())
-	if err := s.a.maps["unmarking"].Put(uint32(0), perCPU); err != nil {
+	if err := s.a.maps[bpf.OrchMapUnmarking].Put(uint32(0), perCPU); err != nil {
 		s.t.Fatal(err)
 	}
 	reply := tcpFrame(nodeA, publishedPort, visitor, 40000, flagACK)

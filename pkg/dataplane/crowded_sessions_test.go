@@ -109,7 +109,7 @@ func TestStreamOfABusyTask(t *testing.T) {
 	}
 	key := bpf.OrchSessionKey{Client: be32(c.client), Backend: be32(c.task), ClientPort: be16(51000), BackendPort: be16(80), Proto: protoUDP}
 	earlier := bpf.OrchSession{Client: key.Client, ClientPort: key.ClientPort, Dest: be32(c.node), DestPort: be16(8080), Via: be32(c.node), Seen: now - 2}
-	if err := c.maps["udp_brief_sessions"].Put(key, earlier); err != nil {
+	if err := c.maps[bpf.OrchMapUdpBriefSessions].Put(key, earlier); err != nil {
 		t.Fatal(err)
 	}
 	c.run(c.pins.Programs.UplinkTc, protoUDP, netip.AddrPortFrom(c.client, 51001), netip.AddrPortFrom(c.node, 8080), 0) // the allowance is 1
@@ -139,7 +139,7 @@ func TestAllowanceOfTheNode(t *testing.T) {
 		c.run(c.pins.Programs.UplinkTc, protoUDP, netip.AddrPortFrom(c.client, 1024+port), netip.AddrPortFrom(c.node, 100+port/ownAllowance), 0)
 	}
 	last, lastErr := nowTicks()
-	sessions, readErr := entries[bpf.OrchSessionKey, bpf.OrchSession](c.maps["udp_sessions"])
+	sessions, readErr := entries[bpf.OrchSessionKey, bpf.OrchSession](c.maps[bpf.OrchMapUdpSessions])
 	if err := errors.Join(err, lastErr, readErr); err != nil {
 		t.Fatal(err)
 	}

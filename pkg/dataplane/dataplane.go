@@ -160,7 +160,7 @@ func Open(cfg Config) (*Dataplane, error) {
 	}
 	d.maps, d.links = d.pins.Maps, d.pins.Links
 	d.services = loadNames(cfg.NamesFile)
-	d.calls.calls, d.calls.resolved = d.maps["calls"], d.maps["resolved"]
+	d.calls.calls, d.calls.resolved = d.maps[bpf.OrchMapCalls], d.maps[bpf.OrchMapResolved]
 	d.resets, err = openResets()
 	if err == nil && d.pins.Ready {
 		err = d.switchAttachments()

@@ -47,7 +47,7 @@ func LoadKeepingMarks() (*ebpf.CollectionSpec, error) {
 	if err != nil {
 		return nil, err
 	}
-	return spec, spec.Variables["keeps_marks"].Set(true)
+	return spec, spec.Variables[bpf.OrchVarKeepsMarks].Set(true)
 }
 
 // CloseMergeDevice gives the merge device the filter of earlier versions.
@@ -107,7 +107,7 @@ func (d *Dataplane) IsEstablished(client, dest netip.AddrPort) bool {
 		Client: be32(client.Addr()), Dest: be32(dest.Addr()),
 		ClientPort: be16(client.Port()), DestPort: be16(dest.Port()), Proto: unix.IPPROTO_UDP,
 	}
-	return d.maps["udp_flows"].Lookup(key, new(bpf.OrchFlow)) == nil
+	return d.maps[bpf.OrchMapUdpFlows].Lookup(key, new(bpf.OrchFlow)) == nil
 }
 
 // HasLongTimeout reports whether a client's TCP flow has the timeout of an established connection.
@@ -120,7 +120,7 @@ func (d *Dataplane) HasLongTimeout(client, dest netip.AddrPort) bool {
 
 // SessionsOf counts the IPv4 sessions of a client.
 func (d *Dataplane) SessionsOf(client netip.Addr) (count int, err error) {
-	for _, name := range []string{"sessions", "brief_sessions", "udp_sessions", "udp_brief_sessions"} {
+	for _, name := range []string{bpf.OrchMapSessions, bpf.OrchMapBriefSessions, bpf.OrchMapUdpSessions, bpf.OrchMapUdpBriefSessions} {
 		err = errors.Join(err, edit(d.maps[name], func(_ bpf.OrchSessionKey, v *bpf.OrchSession) bool {
 			if v.Client == be32(client) {
 				count++
@@ -151,7 +151,7 @@ func (d *Dataplane) Entries() (map[string]int, error) {
 		"members": len(s.members), "endpoints": len(s.endpoints), "net_pairs": len(s.pairs),
 		"frontends": len(s.frontends), "backends": len(s.backends), "tasks": len(d.attached),
 	}
-	for _, name := range append([]string{"fragments", "fragments6", "gaps", "waiting"}, remembering...) {
+	for _, name := range append([]string{bpf.OrchMapFragments, bpf.OrchMapFragments6, bpf.OrchMapGaps, bpf.OrchMapWaiting}, remembering...) {
 		var key, value []byte
 		all := d.maps[name].Iterate()
 		for count[name] = 0; all.Next(&key, &value); {
@@ -171,10 +171,10 @@ func (d *Dataplane) countTables() (int, error) {
 	var count atomic.Int32
 	var group errgroup.Group
 	group.SetLimit(tableBatches)
-	for id := range min(most, d.maps["tables"].MaxEntries()) {
+	for id := range min(most, d.maps[bpf.OrchMapTables].MaxEntries()) {
 		group.Go(func() error {
 			var inner ebpf.MapID
-			err := d.maps["tables"].Lookup(id, &inner)
+			err := d.maps[bpf.OrchMapTables].Lookup(id, &inner)
 			if errors.Is(err, ebpf.ErrKeyNotExist) {
 				return nil
 			}
@@ -188,7 +188,7 @@ func (d *Dataplane) countTables() (int, error) {
 
 // ExpireRestraints makes the restraints in the kernel older than their life, as if the daemon had died.
 func (d *Dataplane) ExpireRestraints() error {
-	return edit(d.maps["restraints"], func(_ uint32, r *bpf.OrchRestraint) bool {
+	return edit(d.maps[bpf.OrchMapRestraints], func(_ uint32, r *bpf.OrchRestraint) bool {
 		r.Until -= ticksOf(RestraintLife) + 1
 		return true
 	})
@@ -196,7 +196,7 @@ func (d *Dataplane) ExpireRestraints() error {
 
 // AgeFragments makes the entries of IPv4 fragments a minute older.
 func (d *Dataplane) AgeFragments() error {
-	return edit(d.maps["fragments"], func(_ bpf.OrchFragmentKey, f *bpf.OrchFragment) bool {
+	return edit(d.maps[bpf.OrchMapFragments], func(_ bpf.OrchFragmentKey, f *bpf.OrchFragment) bool {
 		f.Seen -= 60
 		return true
 	})

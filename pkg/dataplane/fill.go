@@ -41,9 +41,9 @@ func (d *Dataplane) fill(have *state) (list []TableFill, uncounted bool) {
 			{Name: "backends", Used: len(have.backends), Size: int(d.cfg.MaxBackends) - 1, OfPlan: true},
 		}
 	}
-	for _, prefix := range prefixesIn(d.maps) {
-		for _, kind := range []string{"flows", "flows6", "sessions", "sessions6"} {
-			name, m := prefix+kind, d.maps[prefix+kind]
+	for _, group := range flowMapsIn(d.maps) {
+		for _, name := range group.names() {
+			m := d.maps[name]
 			c, isCounted := d.censuses[name]
 			if !isCounted {
 				uncounted = true

@@ -30,7 +30,7 @@ func (d *Dataplane) ServeAddress(addr netip.Addr, length time.Duration) error {
 	if err != nil {
 		return err
 	}
-	m := d.maps["handovers"]
+	m := d.maps[bpf.OrchMapHandovers]
 	// A floating address is outside the pool, so its key needs no state, and the caller does not wait for a plan.
 	if err := m.Put(new(state).short(addr), uint64(now+length)); err != nil {
 		return fmt.Errorf("write %s: %w", m, err)
@@ -64,13 +64,13 @@ func (d *Dataplane) FollowHolder(addr, holder netip.Addr) ([]api.OpenFlow, error
 		return changed
 	}
 	var errs []error
-	for _, prefix := range prefixesIn(d.maps) {
+	for _, group := range flowMapsIn(d.maps) {
 		if addr.Is4() {
-			errs = append(errs, edit(d.maps[prefix+"sessions"], func(k bpf.OrchSessionKey, v *bpf.OrchSession) bool {
+			errs = append(errs, edit(d.maps[group.sessions], func(k bpf.OrchSessionKey, v *bpf.OrchSession) bool {
 				return follow(sessionID(k, *v), k, v)
 			}))
 		} else {
-			errs = append(errs, edit(d.maps[prefix+"sessions6"], func(k bpf.OrchSession6Key, v *bpf.OrchSession6) bool {
+			errs = append(errs, edit(d.maps[group.sessions6], func(k bpf.OrchSession6Key, v *bpf.OrchSession6) bool {
 				return follow(sessionID6(k, *v), k.K, &v.S)
 			}))
 		}
@@ -96,9 +96,9 @@ func (d *Dataplane) expireFlows(s *state, addr netip.Addr) error {
 		return true
 	}
 	if addr.Is4() {
-		return edit(d.maps["flows"], func(k bpf.OrchFlowKey, f *bpf.OrchFlow) bool { return expire(flowIDOf(k), f) })
+		return edit(d.maps[bpf.OrchMapFlows], func(k bpf.OrchFlowKey, f *bpf.OrchFlow) bool { return expire(flowIDOf(k), f) })
 	}
-	return edit(d.maps["flows6"], func(k bpf.OrchFlow6Key, f *bpf.OrchFlow) bool { return expire(flowIDOf6(k), f) })
+	return edit(d.maps[bpf.OrchMapFlows6], func(k bpf.OrchFlow6Key, f *bpf.OrchFlow) bool { return expire(flowIDOf6(k), f) })
 }
 
 // edit calls change for each entry of a map, and stores the changed entries that still exist.
@@ -152,9 +152,9 @@ func (v *view) adopt(addr netip.Addr, flows []api.OpenFlow) error {
 		}
 		var err error
 		if addr.Is4() {
-			err = putFlow(v.maps, id.proto, "flows", key, f)
+			err = putFlow(v.maps, id.proto, addr, key, f)
 		} else {
-			err = putFlow(v.maps, id.proto, "flows6", bpf.OrchFlow6Key{K: key, Client: addr6(id.client.Addr()), Dest: addr6(addr)}, f)
+			err = putFlow(v.maps, id.proto, addr, bpf.OrchFlow6Key{K: key, Client: addr6(id.client.Addr()), Dest: addr6(addr)}, f)
 		}
 		if err != nil {
 			return fmt.Errorf("remember the flow from %s to %s: %w", id.client, id.dest, err)
@@ -165,8 +165,8 @@ func (v *view) adopt(addr netip.Addr, flows []api.OpenFlow) error {
 
 // putFlow stores a flow, unless the programs already track it with the same backend, or track a later one with
 // the same ports.
-func putFlow[K comparable](maps map[string]*ebpf.Map, proto uint8, name string, key K, f bpf.OrchFlow) error {
-	lasting, brief := mapsFor(maps, proto, name)
+func putFlow[K comparable](maps map[string]*ebpf.Map, proto uint8, dest netip.Addr, key K, f bpf.OrchFlow) error {
+	lasting, brief := flowsFor(maps, proto, dest)
 	var known bpf.OrchFlow
 	found := lasting.Lookup(key, &known) == nil || brief.Lookup(key, &known) == nil
 	if found && known.Addr != 0 && known.Addr != f.Addr && idleTicks(known.Seen, f.Seen) > 1 {

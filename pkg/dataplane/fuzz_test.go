@@ -6,6 +6,7 @@ import (
 
 	"github.com/cilium/ebpf"
 
+	"github.com/orch-dev/orch/bpf"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/tests/anything"
 	"github.com/orch-dev/orch/tests/need"
@@ -13,7 +14,9 @@ import (
 
 // fuzzedMaps are the maps that the programs, or an older orch, have written.
 var fuzzedMaps = []string{
-	"node_config", "members", "endpoints", "net_pairs", "frontends", "frontends6", "backends", "flows", "flows6", "sessions", "sessions6",
+	bpf.OrchMapNodeConfig, bpf.OrchMapMembers, bpf.OrchMapEndpoints, bpf.OrchMapNetPairs,
+	bpf.OrchMapFrontends, bpf.OrchMapFrontends6, bpf.OrchMapBackends,
+	bpf.OrchMapFlows, bpf.OrchMapFlows6, bpf.OrchMapSessions, bpf.OrchMapSessions6,
 }
 
 // FuzzMaps looks for contents of the maps, and for requests, that make a node panic.

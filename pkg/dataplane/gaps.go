@@ -23,7 +23,7 @@ type gaps struct {
 // writeGaps begins and ends the gaps of a plan whose frontends are in d.have. A gap keeps its first end, also from an
 // earlier daemon, until the frontend has a backend for new flows.
 func (d *Dataplane) writeGaps(frontends []api.Frontend) error {
-	if d.maps["gaps"] == nil { // tests also load the programs of earlier releases
+	if d.maps[bpf.OrchMapGaps] == nil { // tests also load the programs of earlier releases
 		return nil
 	}
 	if err := d.readGaps(); err != nil {
@@ -56,11 +56,11 @@ func (d *Dataplane) writeGaps(frontends []api.Frontend) error {
 
 // forgetWaiting empties the map of the connections that have waited.
 func (d *Dataplane) forgetWaiting() error {
-	connections, err := entries[uint64, uint8](d.maps["waiting"])
+	connections, err := entries[uint64, uint8](d.maps[bpf.OrchMapWaiting])
 	if err != nil {
 		return err
 	}
-	return del(d.maps["waiting"], connections, nil)
+	return del(d.maps[bpf.OrchMapWaiting], connections, nil)
 }
 
 func takesFlows(f *api.Frontend) bool {
@@ -73,7 +73,7 @@ func (d *Dataplane) readGaps() error {
 		return nil
 	}
 	open := make(map[uint32]bool)
-	if err := each(d.maps["gaps"], func(id uint32, _ bpf.OrchGap) { open[id] = true }); err != nil {
+	if err := each(d.maps[bpf.OrchMapGaps], func(id uint32, _ bpf.OrchGap) { open[id] = true }); err != nil {
 		return err
 	}
 	d.gaps = gaps{open: open, waited: make(map[uint32]uint64)}
@@ -85,7 +85,7 @@ func (d *Dataplane) beginGap(id uint32, wait time.Duration) error {
 	if err != nil {
 		return err
 	}
-	if err := d.maps["gaps"].Put(id, bpf.OrchGap{Until: uint64(now + wait)}); err != nil {
+	if err := d.maps[bpf.OrchMapGaps].Put(id, bpf.OrchGap{Until: uint64(now + wait)}); err != nil {
 		return fmt.Errorf("begin the gap of frontend %d: %w", id, err)
 	}
 	d.gaps.open[id] = true
@@ -93,11 +93,11 @@ func (d *Dataplane) beginGap(id uint32, wait time.Duration) error {
 }
 
 func (d *Dataplane) endGap(id uint32) error {
-	gap, err := readGap(d.maps["gaps"], id)
+	gap, err := readGap(d.maps[bpf.OrchMapGaps], id)
 	if err != nil {
 		return err
 	}
-	if err := deleteKeys(d.maps["gaps"], []uint32{id}); err != nil {
+	if err := deleteKeys(d.maps[bpf.OrchMapGaps], []uint32{id}); err != nil {
 		return err
 	}
 	delete(d.gaps.open, id)
@@ -124,7 +124,7 @@ func (d *Dataplane) waitedClients() (map[uint32]uint64, error) {
 	defer d.mu.Unlock()
 	waited := maps.Clone(d.gaps.waited)
 	for id := range d.gaps.open {
-		gap, err := readGap(d.maps["gaps"], id)
+		gap, err := readGap(d.maps[bpf.OrchMapGaps], id)
 		if err != nil {
 			return nil, err
 		}
@@ -138,7 +138,7 @@ func (v *view) waitLeft(fe bpf.OrchFrontend) (time.Duration, error) {
 	if fe.Flags&bpf.OrchFrontendFlagsFRONTEND_WAITS == 0 {
 		return 0, nil
 	}
-	gap, err := readGap(v.maps["gaps"], fe.Id)
+	gap, err := readGap(v.maps[bpf.OrchMapGaps], fe.Id)
 	if err != nil {
 		return 0, err
 	}

@@ -49,7 +49,7 @@ var meanings = map[string]string{
 // Drops lists all drop reasons, the most frequent first.
 func (d *Dataplane) Drops() ([]api.NetDrop, error) {
 	return inspect(d, func(v *view) ([]api.NetDrop, error) {
-		verdicts, err := readVerdicts(d.spec, v.maps["verdicts"])
+		verdicts, err := readVerdicts(d.spec, v.maps[bpf.OrchMapVerdicts])
 		if err != nil {
 			return nil, err
 		}
@@ -75,7 +75,7 @@ func (d *Dataplane) Drops() ([]api.NetDrop, error) {
 
 // lastExample returns the newest packet that a CPU has saved for a verdict.
 func (v *view) lastExample(verdict uint32) (*api.NetExample, error) {
-	examples, err := perCPU[bpf.OrchExample](v.maps["examples"], verdict)
+	examples, err := perCPU[bpf.OrchExample](v.maps[bpf.OrchMapExamples], verdict)
 	if err != nil {
 		return nil, err
 	}

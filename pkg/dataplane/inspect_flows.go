@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/cilium/ebpf"
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/bpf"
@@ -139,9 +138,12 @@ func (v *view) serviceAt(id flowID) string {
 // flows reads the flows of clients that have not ended.
 func (v *view) flows() (map[flowID]bpf.OrchFlow, error) {
 	all := make(map[flowID]bpf.OrchFlow)
-	err := errors.Join(
-		newAndEstablished(v.maps, "flows", func(k bpf.OrchFlowKey, f bpf.OrchFlow) { all[flowIDOf(k)] = f }),
-		newAndEstablished(v.maps, "flows6", func(k bpf.OrchFlow6Key, f bpf.OrchFlow) { all[flowIDOf6(k)] = f }))
+	var err error
+	for _, group := range flowMapsIn(v.maps) {
+		err = errors.Join(err,
+			each(v.maps[group.flows], func(k bpf.OrchFlowKey, f bpf.OrchFlow) { all[flowIDOf(k)] = f }),
+			each(v.maps[group.flows6], func(k bpf.OrchFlow6Key, f bpf.OrchFlow) { all[flowIDOf6(k)] = f }))
+	}
 	maps.DeleteFunc(all, func(id flowID, f bpf.OrchFlow) bool {
 		isOutbound := f.Addr == 0 // see remember_call of frontend.h
 		return isOutbound || v.backends[f.Backend].Addr != f.Addr || v.clock.hasEnded(id.proto, f.Flags, f.Seen)
@@ -152,25 +154,20 @@ func (v *view) flows() (map[flowID]bpf.OrchFlow, error) {
 // sessions reads the sessions that have not ended. The key of an IPv4 session has no IPv6 address in it.
 func (v *view) sessions() (map[bpf.OrchSession6Key]sessionRecord, error) {
 	all := make(map[bpf.OrchSession6Key]sessionRecord)
-	err := errors.Join(
-		newAndEstablished(v.maps, "sessions", func(k bpf.OrchSessionKey, s bpf.OrchSession) {
-			all[bpf.OrchSession6Key{K: k}] = sessionRecord{sessionID(k, s), s}
-		}),
-		newAndEstablished(v.maps, "sessions6", func(k bpf.OrchSession6Key, s bpf.OrchSession6) {
-			all[k] = sessionRecord{sessionID6(k, s), s.S}
-		}))
+	var err error
+	for _, group := range flowMapsIn(v.maps) {
+		err = errors.Join(err,
+			each(v.maps[group.sessions], func(k bpf.OrchSessionKey, s bpf.OrchSession) {
+				all[bpf.OrchSession6Key{K: k}] = sessionRecord{sessionID(k, s), s}
+			}),
+			each(v.maps[group.sessions6], func(k bpf.OrchSession6Key, s bpf.OrchSession6) {
+				all[k] = sessionRecord{sessionID6(k, s), s.S}
+			}))
+	}
 	maps.DeleteFunc(all, func(k bpf.OrchSession6Key, r sessionRecord) bool {
 		return !v.serves(k.K, r.OrchSession) || v.clock.hasEnded(r.id.proto, r.Flags, r.Seen)
 	})
 	return all, err
-}
-
-// newAndEstablished visits all maps of one kind of flows or sessions. It may visit an entry twice.
-func newAndEstablished[K comparable, V any](from map[string]*ebpf.Map, name string, visit func(K, V)) (err error) {
-	for _, prefix := range prefixesIn(from) {
-		err = errors.Join(err, each(from[prefix+name], visit))
-	}
-	return err
 }
 
 func flowIDOf(k bpf.OrchFlowKey) flowID {

@@ -27,7 +27,7 @@ func (v *view) listFrontends() ([]api.NetFrontend, error) {
 	list := make([]api.NetFrontend, 0, len(v.frontends))
 	for key, fe := range v.frontends {
 		k := apiKey(key)
-		sum, err := sumStats(v.maps, "frontend_stats", fe.Id)
+		sum, err := sumStats(v.maps, bpf.OrchMapFrontendStats, fe.Id)
 		if err != nil {
 			return nil, err
 		}
@@ -65,12 +65,12 @@ func (v *view) backendsOf(frontend uint32, open map[uint32]int) ([]api.NetBacken
 		if b.Frontend != frontend {
 			continue
 		}
-		sum, err := sumStats(v.maps, "backend_stats", id)
+		sum, err := sumStats(v.maps, bpf.OrchMapBackendStats, id)
 		if err != nil {
 			return nil, err
 		}
 		var handshakes bpf.OrchHandshakeSum
-		if err := v.maps["handshake_sums"].Lookup(id, &handshakes); err != nil {
+		if err := v.maps[bpf.OrchMapHandshakeSums].Lookup(id, &handshakes); err != nil {
 			return nil, fmt.Errorf("read handshake_sums: %w", err)
 		}
 		nb := api.NetBackend{
@@ -100,5 +100,5 @@ func (v *view) table(frontend uint32) ([]uint32, error) {
 	if content := v.tables[frontend]; len(content) > 0 {
 		return content[1:], nil
 	}
-	return readTable(v.maps["tables"], frontend)
+	return readTable(v.maps[bpf.OrchMapTables], frontend)
 }

@@ -23,18 +23,18 @@ func (d *Dataplane) Ingress(client, task netip.AddrPort) (netip.Addr, error) {
 			Backend: v.short(task.Addr()), BackendPort: be16(task.Port()), Proto: unix.IPPROTO_TCP,
 		}
 		if client.Addr().Unmap().Is4() {
-			s, err := findSession[bpf.OrchSession](v.maps, "sessions", key)
+			s, err := findSession[bpf.OrchSession](v.maps[briefMaps.sessions], v.maps[lastingMaps.sessions], key)
 			return addrOf(s.Via), err
 		}
-		s, err := findSession[bpf.OrchSession6](v.maps, "sessions6", bpf.OrchSession6Key{K: key, Client: addr6(client.Addr())})
+		s, err := findSession[bpf.OrchSession6](v.maps[briefMaps.sessions6], v.maps[lastingMaps.sessions6], bpf.OrchSession6Key{K: key, Client: addr6(client.Addr())})
 		return addrOf(s.S.Via), err
 	})
 }
 
 // findSession looks among the new sessions first, because a session moves from there to the established ones.
-func findSession[V, K any](from map[string]*ebpf.Map, name string, key K) (session V, err error) {
-	if err = from["brief_"+name].Lookup(&key, &session); errors.Is(err, ebpf.ErrKeyNotExist) {
-		err = from[name].Lookup(&key, &session)
+func findSession[V, K any](brief, lasting *ebpf.Map, key K) (session V, err error) {
+	if err = brief.Lookup(&key, &session); errors.Is(err, ebpf.ErrKeyNotExist) {
+		err = lasting.Lookup(&key, &session)
 	}
 	if err != nil {
 		err = fmt.Errorf("look up a session: %w", err)

@@ -8,7 +8,7 @@ import (
 // admitted is admitted of table.h.
 func (v *view) admitted(id uint32) uint32 {
 	var r bpf.OrchRestraint
-	m := v.maps["restraints"] // tests also load the programs of earlier releases
+	m := v.maps[bpf.OrchMapRestraints] // tests also load the programs of earlier releases
 	if m == nil || m.Lookup(id, &r) != nil || idleTicks(v.clock.now, r.Until) > 0 || r.Addr != v.backends[id].Addr {
 		return admitAll
 	}
@@ -21,7 +21,7 @@ func (v *view) pickBackend(frontend uint32, table []uint32, hash uint32) (id uin
 	if hash>>24 < v.admitted(id) {
 		return id, nil
 	}
-	detour, err := readTable(v.maps["detours"], frontend)
+	detour, err := readTable(v.maps[bpf.OrchMapDetours], frontend)
 	if len(detour) == 0 {
 		return id, err
 	}
@@ -42,7 +42,7 @@ func (v *view) shares(frontend uint32) (map[uint32]float64, error) {
 	if turnedAway == 0 {
 		return shares, nil
 	}
-	detour, err := readTable(v.maps["detours"], frontend)
+	detour, err := readTable(v.maps[bpf.OrchMapDetours], frontend)
 	for id, share := range loadbalancer.Shares(detour) {
 		shares[id] += share * turnedAway
 	}

@@ -91,7 +91,7 @@ func (d *Dataplane) Stats() (Stats, error) {
 	return inspect(d, func(v *view) (Stats, error) {
 		s := Stats{Drops: make(map[string]Counter), Verdicts: make(map[string]Counter)}
 		s.Tables, s.Uncounted = d.fill(v.state)
-		verdicts, err := readVerdicts(d.spec, v.maps["verdicts"])
+		verdicts, err := readVerdicts(d.spec, v.maps[bpf.OrchMapVerdicts])
 		if err != nil {
 			return s, err
 		}
@@ -118,11 +118,11 @@ func (d *Dataplane) Stats() (Stats, error) {
 
 func (v *view) addFrontendStats(s *Stats, waited map[uint32]uint64) error {
 	for key, f := range v.frontends {
-		sum, err := sumStats(v.maps, "frontend_stats", f.Id)
+		sum, err := sumStats(v.maps, bpf.OrchMapFrontendStats, f.Id)
 		if err != nil {
 			return err
 		}
-		handshakes, err := readCounter[bpf.OrchHandshakes](v.maps, "handshakes", f.Id)
+		handshakes, err := readCounter[bpf.OrchHandshakes](v.maps, bpf.OrchMapHandshakes, f.Id)
 		if err != nil {
 			return err
 		}
@@ -140,7 +140,7 @@ func (v *view) addFrontendStats(s *Stats, waited map[uint32]uint64) error {
 }
 
 func (v *view) addBackendStats(s *Stats, open map[backendRef]uint64) error {
-	pairs, err := entries[uint32, bpf.OrchStats](v.maps["departed"])
+	pairs, err := entries[uint32, bpf.OrchStats](v.maps[bpf.OrchMapDeparted])
 	if err != nil {
 		return err
 	}
@@ -149,12 +149,12 @@ func (v *view) addBackendStats(s *Stats, open map[backendRef]uint64) error {
 		frontends[f.Id] = key
 	}
 	for id, b := range v.backends {
-		sum, err := sumStats(v.maps, "backend_stats", id)
+		sum, err := sumStats(v.maps, bpf.OrchMapBackendStats, id)
 		if err != nil {
 			return err
 		}
 		var resets uint64
-		if err := v.maps["failures"].Lookup(id, &resets); err != nil {
+		if err := v.maps[bpf.OrchMapFailures].Lookup(id, &resets); err != nil {
 			return fmt.Errorf("read failures: %w", err)
 		}
 		key := frontends[b.Frontend]
@@ -184,7 +184,7 @@ func (v *view) addReplyStats(s *Stats) error {
 			continue
 		}
 		done[slot] = true
-		values, err := readCounter[bpf.OrchCounter](v.maps, "reply_stats", slot)
+		values, err := readCounter[bpf.OrchCounter](v.maps, bpf.OrchMapReplyStats, slot)
 		if err != nil {
 			return err
 		}
@@ -201,15 +201,15 @@ func (v *view) addReplyStats(s *Stats) error {
 // keepTotal adds the counters of a deleted backend to the total of its node, so that the
 // total never decreases.
 func (d *Dataplane) keepTotal(backend, node uint32) error {
-	sum, err := sumStats(d.maps, "backend_stats", backend)
+	sum, err := sumStats(d.maps, bpf.OrchMapBackendStats, backend)
 	if err != nil || sum == (bpf.OrchStats{}) {
 		return err
 	}
 	var before bpf.OrchStats
-	if err := d.maps["departed"].Lookup(node, &before); err != nil && !errors.Is(err, ebpf.ErrKeyNotExist) {
+	if err := d.maps[bpf.OrchMapDeparted].Lookup(node, &before); err != nil && !errors.Is(err, ebpf.ErrKeyNotExist) {
 		return fmt.Errorf("read departed: %w", err)
 	}
-	if err := d.maps["departed"].Put(node, plus(before, sum)); err != nil {
+	if err := d.maps[bpf.OrchMapDeparted].Put(node, plus(before, sum)); err != nil {
 		return fmt.Errorf("update departed: %w", err)
 	}
 	return nil

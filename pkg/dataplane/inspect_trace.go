@@ -368,12 +368,13 @@ func (t *tracer) balance(key bpf.OrchFrontend6Key, fe bpf.OrchFrontend, none, no
 // flow looks up the packet's flow, sent to an address of the node.
 func (t *tracer) flow(dest uint32, dest6 netip.Addr) (bpf.OrchFlow, bool) {
 	k := bpf.OrchFlowKey{Client: t.p.saddr, Dest: dest, ClientPort: t.p.sport, DestPort: t.p.dport, Proto: t.p.proto}
-	key, name := any(k), "flows"
-	if client := t.req.Client.Addr(); !client.Is4() {
-		key, name = bpf.OrchFlow6Key{K: k, Client: addr6(client), Dest: addr6(dest6)}, "flows6"
+	client := t.req.Client.Addr()
+	key := any(k)
+	if !client.Is4() {
+		key = bpf.OrchFlow6Key{K: k, Client: addr6(client), Dest: addr6(dest6)}
 	}
 	var f bpf.OrchFlow
-	lasting, brief := mapsFor(t.maps, t.p.proto, name)
+	lasting, brief := flowsFor(t.maps, t.p.proto, client)
 	known := lasting.Lookup(key, &f) == nil || brief.Lookup(key, &f) == nil
 	return f, known
 }

@@ -21,7 +21,7 @@ func (d *Dataplane) Traffic() (map[netip.Addr]api.Traffic, error) {
 		now = v.clock
 		traffic := make(map[netip.Addr]api.Traffic)
 		for id, b := range v.backends {
-			sum, err := sumStats(v.maps, "backend_stats", id)
+			sum, err := sumStats(v.maps, bpf.OrchMapBackendStats, id)
 			if err != nil {
 				return nil, err
 			}
@@ -29,7 +29,7 @@ func (d *Dataplane) Traffic() (map[netip.Addr]api.Traffic, error) {
 				continue
 			}
 			var handshakes bpf.OrchHandshakeSum
-			if err := v.maps["handshake_sums"].Lookup(id, &handshakes); err != nil {
+			if err := v.maps[bpf.OrchMapHandshakeSums].Lookup(id, &handshakes); err != nil {
 				return nil, fmt.Errorf("read handshake_sums: %w", err)
 			}
 			t := traffic[addrOf(b.Addr)]
@@ -50,10 +50,10 @@ func (d *Dataplane) Traffic() (map[netip.Addr]api.Traffic, error) {
 		}
 	}
 	var errs []error
-	for _, prefix := range slices.Backward(prefixesIn(d.maps)) { // in this order, a flow that is promoted does not count twice
+	for _, group := range slices.Backward(flowMapsIn(d.maps)) { // in this order, a flow that is promoted does not count twice
 		errs = append(errs,
-			each(d.maps[prefix+"flows"], func(k bpf.OrchFlowKey, f bpf.OrchFlow) { count(k.Proto, f) }),
-			each(d.maps[prefix+"flows6"], func(k bpf.OrchFlow6Key, f bpf.OrchFlow) { count(k.K.Proto, f) }))
+			each(d.maps[group.flows], func(k bpf.OrchFlowKey, f bpf.OrchFlow) { count(k.Proto, f) }),
+			each(d.maps[group.flows6], func(k bpf.OrchFlow6Key, f bpf.OrchFlow) { count(k.K.Proto, f) }))
 	}
 	return traffic, errors.Join(errs...)
 }
@@ -65,7 +65,7 @@ func (d *Dataplane) Connections() (map[netip.Addr]api.Connections, error) {
 	return inspect(d, func(v *view) (map[netip.Addr]api.Connections, error) {
 		all := make(map[netip.Addr]api.Connections)
 		for id, b := range v.backends {
-			sum, err := sumStats(v.maps, "backend_stats", id)
+			sum, err := sumStats(v.maps, bpf.OrchMapBackendStats, id)
 			if err != nil {
 				return nil, err
 			}
@@ -73,7 +73,7 @@ func (d *Dataplane) Connections() (map[netip.Addr]api.Connections, error) {
 				continue
 			}
 			var failed uint64
-			if err := v.maps["failures"].Lookup(id, &failed); err != nil {
+			if err := v.maps[bpf.OrchMapFailures].Lookup(id, &failed); err != nil {
 				return nil, fmt.Errorf("read failures: %w", err)
 			}
 			c := all[addrOf(b.Addr)]

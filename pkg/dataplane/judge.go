@@ -22,7 +22,7 @@ type judge struct {
 // lookUp returns the narrowest range of a list that has r.
 func (j judge) lookUp(kind bpf.OrchListKind, list uint64, r netip.Prefix) (rule bpf.OrchRule, ok bool) {
 	key := ruleKey(kind, list, r)
-	return rule, j.maps["rules"].Lookup(&key, &rule) == nil
+	return rule, j.maps[bpf.OrchMapRules].Lookup(&key, &rule) == nil
 }
 
 // referred is referred_list of rules.h.
@@ -62,7 +62,7 @@ func (j judge) hasClient(list uint64, r netip.Prefix) bool {
 func (j judge) allows(frontend uint32, r netip.Prefix) bool {
 	for asked := uint64(0); ; {
 		var g bpf.OrchGuard
-		if j.maps["guards"].Lookup(frontend, &g) != nil || g.Allow == 0 {
+		if j.maps[bpf.OrchMapGuards].Lookup(frontend, &g) != nil || g.Allow == 0 {
 			return true
 		}
 		if g.Allow == asked {
@@ -87,7 +87,7 @@ func (j judge) single(addr netip.Addr) netip.Prefix {
 func (j judge) refusal(fe bpf.OrchFrontend, client netip.Addr) (api.NetRule, netip.Prefix) {
 	r := j.single(client)
 	if fe.Flags&bpf.OrchFrontendFlagsFRONTEND_BLOCKS != 0 {
-		if j.maps["blocked"].Lookup(new(addr6(r.Addr())), new(uint32)) == nil {
+		if j.maps[bpf.OrchMapBlocked].Lookup(new(addr6(r.Addr())), new(uint32)) == nil {
 			return api.RuleBlock, r
 		}
 		if rule, ok := j.lookUp(bpf.OrchListKindLIST_BLOCKED, 0, r); ok {
@@ -119,7 +119,7 @@ func (j judge) overLimit(fe bpf.OrchFrontend, client netip.Addr, proto uint8) bo
 	}
 	var used uint64
 	var now unix.Timespec // not the coarse clock, which is behind that of the programs on Linux 5.10
-	return j.maps["shares"].Lookup(&key, &used) == nil && unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) == nil && used > uint64(now.Nano())+g.Slack
+	return j.maps[bpf.OrchMapShares].Lookup(&key, &used) == nil && unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) == nil && used > uint64(now.Nano())+g.Slack
 }
 
 // mayCall is may_call of reach.h.
@@ -134,7 +134,7 @@ func (j judge) mayCall(task uint32, to netip.AddrPort, proto uint8) bool {
 	}
 	r := j.single(to.Addr())
 	var name bpf.OrchResolved
-	if j.maps["resolved"].Lookup(&bpf.OrchResolvedKey{List: caller.List, Addr: addr6(r.Addr())}, &name) == nil && slices.ContainsFunc(name.Ports[:], listsPort) {
+	if j.maps[bpf.OrchMapResolved].Lookup(&bpf.OrchResolvedKey{List: caller.List, Addr: addr6(r.Addr())}, &name) == nil && slices.ContainsFunc(name.Ports[:], listsPort) {
 		return true
 	}
 	inPool, includes := j.inPool(j.short(to.Addr())), j.referred(bpf.OrchListKindLIST_CALLS, caller.List, 0)
@@ -186,10 +186,10 @@ func (j judge) refuseSessions() (deleted int, done bool, err error) {
 		s.Flags |= bpf.OrchSeenSEEN_REFUSED
 		return true
 	}
-	for _, prefix := range prefixesIn(j.maps) {
+	for _, group := range flowMapsIn(j.maps) {
 		err = errors.Join(err,
-			edit(j.maps[prefix+"sessions"], func(k bpf.OrchSessionKey, v *bpf.OrchSession) bool { return refuse(sessionID(k, *v), v) }),
-			edit(j.maps[prefix+"sessions6"], func(k bpf.OrchSession6Key, v *bpf.OrchSession6) bool { return refuse(sessionID6(k, *v), &v.S) }))
+			edit(j.maps[group.sessions], func(k bpf.OrchSessionKey, v *bpf.OrchSession) bool { return refuse(sessionID(k, *v), v) }),
+			edit(j.maps[group.sessions6], func(k bpf.OrchSession6Key, v *bpf.OrchSession6) bool { return refuse(sessionID6(k, *v), &v.S) }))
 	}
 	return 0, true, err
 }

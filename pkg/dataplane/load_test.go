@@ -13,6 +13,7 @@ import (
 	"github.com/cilium/ebpf/asm"
 	"golang.org/x/sys/unix"
 
+	"github.com/orch-dev/orch/bpf"
 	"github.com/orch-dev/orch/tests/need"
 )
 
@@ -38,7 +39,7 @@ func TestRefusedProgram(t *testing.T) {
 		},
 		"a map of 64 TiB": {
 			func(s *ebpf.CollectionSpec) {
-				s.Maps["examples"] = &ebpf.MapSpec{Name: "examples", Type: ebpf.Array, KeySize: 4, ValueSize: 1 << 20, MaxEntries: 1 << 26}
+				s.Maps[bpf.OrchMapExamples] = &ebpf.MapSpec{Name: bpf.OrchMapExamples, Type: ebpf.Array, KeySize: 4, ValueSize: 1 << 20, MaxEntries: 1 << 26}
 			},
 			[]string{"because memory is short", "examples"},
 		},

@@ -73,16 +73,16 @@ func entries[K comparable, V any](m *ebpf.Map) (map[K]V, error) {
 func (d *Dataplane) read() (*state, error) {
 	s := &state{tables: make(map[uint32][]uint32)}
 	var errs [9]error
-	errs[0] = d.maps["node_config"].Lookup(uint32(0), &s.node)
-	s.members, errs[1] = entries[uint32, bpf.OrchMemberFlags](d.maps["members"])
-	s.endpoints, errs[2] = entries[uint32, bpf.OrchEndpoint](d.maps["endpoints"])
-	s.pairs, errs[3] = entries[bpf.OrchNetPair, uint32](d.maps["net_pairs"])
-	v4, err := entries[bpf.OrchFrontendKey, bpf.OrchFrontend](d.maps["frontends"])
+	errs[0] = d.maps[bpf.OrchMapNodeConfig].Lookup(uint32(0), &s.node)
+	s.members, errs[1] = entries[uint32, bpf.OrchMemberFlags](d.maps[bpf.OrchMapMembers])
+	s.endpoints, errs[2] = entries[uint32, bpf.OrchEndpoint](d.maps[bpf.OrchMapEndpoints])
+	s.pairs, errs[3] = entries[bpf.OrchNetPair, uint32](d.maps[bpf.OrchMapNetPairs])
+	v4, err := entries[bpf.OrchFrontendKey, bpf.OrchFrontend](d.maps[bpf.OrchMapFrontends])
 	errs[4] = err
-	s.frontends, errs[5] = entries[bpf.OrchFrontend6Key, bpf.OrchFrontend](d.maps["frontends6"])
-	s.backends, errs[6] = entries[uint32, bpf.OrchBackend](d.maps["backends"])
+	s.frontends, errs[5] = entries[bpf.OrchFrontend6Key, bpf.OrchFrontend](d.maps[bpf.OrchMapFrontends6])
+	s.backends, errs[6] = entries[uint32, bpf.OrchBackend](d.maps[bpf.OrchMapBackends])
 	s.rules, errs[7] = d.readRules()
-	if m := d.maps["floating"]; m != nil { // tests also load the programs of earlier releases
+	if m := d.maps[bpf.OrchMapFloating]; m != nil { // tests also load the programs of earlier releases
 		s.floating, errs[8] = entries[bpf.OrchAddr6, uint32](m)
 	}
 	if err := errors.Join(errs[:]...); err != nil {

@@ -35,9 +35,9 @@ const (
 func (d *Dataplane) keepMerging() (restored bool) {
 	restored, err := d.addMergeDevice()
 	if restored && err == nil { // another process may have listened on the port meanwhile, and learned the secret
-		err = allowUnmarking(d.maps["unmarking"], false)
+		err = allowUnmarking(d.maps[bpf.OrchMapUnmarking], false)
 	}
-	d.mergeErr = errors.Join(err, allowUnmarking(d.maps["unmarking"], err == nil))
+	d.mergeErr = errors.Join(err, allowUnmarking(d.maps[bpf.OrchMapUnmarking], err == nil))
 	return restored
 }
 

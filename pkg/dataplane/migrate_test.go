@@ -15,6 +15,7 @@ import (
 	"github.com/cilium/ebpf"
 	"github.com/vishvananda/netlink"
 
+	"github.com/orch-dev/orch/bpf"
 	"github.com/orch-dev/orch/pkg/dataplane"
 )
 
@@ -44,7 +45,7 @@ func TestLayoutChange(t *testing.T) {
 				for _, n := range c.nodes {
 					n.must(n.dp.Close)
 					n.reopen(dataplane.Config{MaxFlows: 8192 << (round % 2), MaxSessions: 8192 << (round % 2)}, round%2 == 0)
-					n.mustHaveCarried("sessions")
+					n.mustHaveCarried(bpf.OrchMapSessions)
 					open.mustAnswer(fmt.Sprint(n.name, " runs another version, round ", round))
 					hangUp := c.keepTalking()
 					n.apply(c.plan(n, backends...))
@@ -52,7 +53,7 @@ func TestLayoutChange(t *testing.T) {
 					n.mustHaveOnePinEach()
 				}
 			}
-			c.nodes[0].mustHaveCarried("flows", "flows6")
+			c.nodes[0].mustHaveCarried(bpf.OrchMapFlows, bpf.OrchMapFlows6)
 			stop()
 			open.mustAnswer("all is as before")
 			after := c.nodes[0].stats()
@@ -109,7 +110,7 @@ func TestUnknownLayout(t *testing.T) {
 	restore := dataplane.UseSpec(func() (*ebpf.CollectionSpec, error) {
 		spec, err := released()
 		if err == nil {
-			spec.Maps["flows"].Key, spec.Maps["flows"].Value = nil, nil
+			spec.Maps[bpf.OrchMapFlows].Key, spec.Maps[bpf.OrchMapFlows].Value = nil, nil
 		}
 		return spec, err
 	})
@@ -123,10 +124,10 @@ func TestUnknownLayout(t *testing.T) {
 	for _, carried := range n.dp.Carried() {
 		said[carried.Map] = carried
 	}
-	if got := said["flows"]; got.Why != "the kernel has no type information for it" || got.Entries != 0 {
+	if got := said[bpf.OrchMapFlows]; got.Why != "the kernel has no type information for it" || got.Entries != 0 {
 		t.Errorf("flows: %+v", got)
 	}
-	if got := said["flows6"]; got.Why != "" || got.Entries == 0 || got.Left != 0 {
+	if got := said[bpf.OrchMapFlows6]; got.Why != "" || got.Entries == 0 || got.Left != 0 {
 		t.Errorf("flows of IPv6: %+v", got)
 	}
 	open.mustAnswer("the tables choose the same backends")

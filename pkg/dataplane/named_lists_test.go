@@ -288,7 +288,7 @@ func testRenewal(m *ruleModel) {
 
 // idleFor makes the addresses of names older.
 func (m *ruleModel) idleFor(idle time.Duration) {
-	err := edit(m.d.maps["resolved"], func(_ bpf.OrchResolvedKey, v *bpf.OrchResolved) bool {
+	err := edit(m.d.maps[bpf.OrchMapResolved], func(_ bpf.OrchResolvedKey, v *bpf.OrchResolved) bool {
 		v.Seen -= ticksOf(idle)
 		return true
 	})

@@ -70,7 +70,7 @@ func (d *Dataplane) frontendKeys() map[uint32]api.FrontendKey {
 // readOutcomes reads the counters of all backends in one call. The index is the backend's id.
 func (d *Dataplane) readOutcomes() ([]bpf.OrchOutcomes, error) {
 	ids, outcomes := make([]uint32, d.have.lastBackend+1), make([]bpf.OrchOutcomes, d.have.lastBackend+1)
-	_, err := d.maps["outcomes"].BatchLookup(new(ebpf.MapBatchCursor), ids, outcomes, nil)
+	_, err := d.maps[bpf.OrchMapOutcomes].BatchLookup(new(ebpf.MapBatchCursor), ids, outcomes, nil)
 	if err != nil && !errors.Is(err, ebpf.ErrKeyNotExist) {
 		return nil, fmt.Errorf("read outcomes: %w", err)
 	}
@@ -79,7 +79,7 @@ func (d *Dataplane) readOutcomes() ([]bpf.OrchOutcomes, error) {
 
 // clearOutcomes prepares the id of a deleted backend for the next one.
 func (d *Dataplane) clearOutcomes(id uint32) error {
-	m := d.maps["outcomes"]
+	m := d.maps[bpf.OrchMapOutcomes]
 	if m == nil { // tests also load the programs of earlier releases
 		return nil
 	}
@@ -94,7 +94,7 @@ func (d *Dataplane) clearOutcomes(id uint32) error {
 
 // clearServedPort prepares the id of a deleted frontend for the next one.
 func (d *Dataplane) clearServedPort(id uint32) error {
-	m := d.maps["served_ports"]
+	m := d.maps[bpf.OrchMapServedPorts]
 	if m == nil { // as in clearOutcomes
 		return nil
 	}

@@ -49,7 +49,7 @@ func TestFlowsOfTheFirstRelease(t *testing.T) {
 	old := open()
 	restore()
 	for port, f := range flows {
-		if err := old.Maps["brief_flows"].Put(keyOf(port), f.was); err != nil {
+		if err := old.Maps[bpf.OrchMapBriefFlows].Put(keyOf(port), f.was); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -61,7 +61,7 @@ func TestFlowsOfTheFirstRelease(t *testing.T) {
 	defer set.Close()
 	for port, f := range flows {
 		var got bpf.OrchFlow
-		if err := set.Maps["brief_flows"].Lookup(keyOf(port), &got); err != nil {
+		if err := set.Maps[bpf.OrchMapBriefFlows].Lookup(keyOf(port), &got); err != nil {
 			t.Fatal(err)
 		}
 		if diff := cmp.Diff(f.is, got, cmpopts.IgnoreUnexported(bpf.OrchFlow{})); diff != "" {
@@ -70,16 +70,16 @@ func TestFlowsOfTheFirstRelease(t *testing.T) {
 	}
 	for _, c := range set.Carried() {
 		want := pins.Carried{Map: c.Map, Added: []string{".syn_at", ".caller"}}
-		if c.Map == "brief_flows" {
+		if c.Map == bpf.OrchMapBriefFlows {
 			want.Entries = len(flows)
 		}
-		if c.Map == "sessions6" { // only the map's flags differ
+		if c.Map == bpf.OrchMapSessions6 { // only the map's flags differ
 			want.Added = nil
 		}
-		if c.Map == "fragments" || c.Map == "fragments6" {
+		if c.Map == bpf.OrchMapFragments || c.Map == bpf.OrchMapFragments6 {
 			want.Added = []string{".seen", ".state", ".receiver"}
 		}
-		if c.Map == "endpoints" {
+		if c.Map == bpf.OrchMapEndpoints {
 			want.Added, want.Dropped = []string{".slot"}, []string{".pad"}
 		}
 		if diff := cmp.Diff(want, c); diff != "" {

@@ -63,16 +63,16 @@ func (d *Dataplane) writeRestraints() error {
 	want := d.wantedRestraints()
 	entries, detours := have.entries, have.detours
 	have.entries = nil // to be read again if a step fails
-	if err := d.writeTables(d.maps["detours"], detours, want.detours); err != nil {
+	if err := d.writeTables(d.maps[bpf.OrchMapDetours], detours, want.detours); err != nil {
 		return err
 	}
-	if err := put(d.maps["restraints"], entries, want.entries); err != nil {
+	if err := put(d.maps[bpf.OrchMapRestraints], entries, want.entries); err != nil {
 		return err
 	}
-	if err := del(d.maps["restraints"], entries, want.entries); err != nil {
+	if err := del(d.maps[bpf.OrchMapRestraints], entries, want.entries); err != nil {
 		return err
 	}
-	if err := deleteTables(d.maps["detours"], gone(detours, want.detours)); err != nil {
+	if err := deleteTables(d.maps[bpf.OrchMapDetours], gone(detours, want.detours)); err != nil {
 		return err
 	}
 	if len(gone(want.unreachable, have.unreachable)) > 0 {
@@ -88,7 +88,7 @@ func (d *Dataplane) readRestraints() (err error) {
 	if r.entries != nil {
 		return nil
 	}
-	found, err := entries[uint32, bpf.OrchRestraint](d.maps["restraints"])
+	found, err := entries[uint32, bpf.OrchRestraint](d.maps[bpf.OrchMapRestraints])
 	if err != nil {
 		return err
 	}

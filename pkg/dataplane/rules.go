@@ -179,11 +179,11 @@ func sharesID(f api.Frontend) uint64 {
 
 // addRules writes the new and changed rules, each list before what refers to it.
 func (d *Dataplane) addRules(have, want *ruleState) error {
-	trie := d.maps["rules"]
+	trie := d.maps[bpf.OrchMapRules]
 	if have.blocks != want.blocks {
 		// Old addresses go before new ones come, because the map has no room for two full lists.
 		if err := errors.Join(putLists(trie, have.blocks.ranges, want.blocks.ranges),
-			del(d.maps["blocked"], have.blocks.single, want.blocks.single), put(d.maps["blocked"], have.blocks.single, want.blocks.single)); err != nil {
+			del(d.maps[bpf.OrchMapBlocked], have.blocks.single, want.blocks.single), put(d.maps[bpf.OrchMapBlocked], have.blocks.single, want.blocks.single)); err != nil {
 			return err
 		}
 	}
@@ -198,13 +198,13 @@ func (d *Dataplane) addRules(have, want *ruleState) error {
 	if err := d.callKeeper().SetReaches(want.reaches); err != nil {
 		return err
 	}
-	return errors.Join(put(d.maps["guards"], have.guards, want.guards), put(d.maps["callers"], have.callers, want.callers))
+	return errors.Join(put(d.maps[bpf.OrchMapGuards], have.guards, want.guards), put(d.maps[bpf.OrchMapCallers], have.callers, want.callers))
 }
 
 // removeRules deletes rules in the opposite order. The programs then judge the tasks' open connections again.
 func (d *Dataplane) removeRules(have, want *ruleState) error {
-	trie := d.maps["rules"]
-	err := errors.Join(del(d.maps["callers"], have.callers, want.callers), del(d.maps["guards"], have.guards, want.guards),
+	trie := d.maps[bpf.OrchMapRules]
+	err := errors.Join(del(d.maps[bpf.OrchMapCallers], have.callers, want.callers), del(d.maps[bpf.OrchMapGuards], have.guards, want.guards),
 		del(trie, have.roots, want.roots), del(trie, have.ranges, want.ranges), del(trie, have.ports, want.ports),
 		deleteNamed(trie, have.named, want.named))
 	if have.blocks != want.blocks {
@@ -243,12 +243,12 @@ func putLists(trie *ebpf.Map, have, want lists) error {
 // readRules reads the rules from the maps.
 func (d *Dataplane) readRules() (ruleState, error) {
 	s := newRuleState()
-	if d.maps["rules"] == nil { // tests also load the programs of earlier releases
+	if d.maps[bpf.OrchMapRules] == nil { // tests also load the programs of earlier releases
 		return s, nil
 	}
 	var key bpf.OrchRuleKey
 	var rule bpf.OrchRule
-	all := d.maps["rules"].Iterate()
+	all := d.maps[bpf.OrchMapRules].Iterate()
 	for all.Next(&key, &rule) {
 		switch kind := bpf.OrchListKind(key.Kind); {
 		case kind == bpf.OrchListKindLIST_BLOCKED:
@@ -267,8 +267,8 @@ func (d *Dataplane) readRules() (ruleState, error) {
 		slices.SortFunc(ranges, netip.Prefix.Compare)
 	}
 	var errs [3]error
-	s.blocks.single, errs[0] = entries[bpf.OrchAddr6, uint32](d.maps["blocked"])
-	s.guards, errs[1] = entries[uint32, bpf.OrchGuard](d.maps["guards"])
-	s.callers, errs[2] = entries[uint32, bpf.OrchCaller](d.maps["callers"])
+	s.blocks.single, errs[0] = entries[bpf.OrchAddr6, uint32](d.maps[bpf.OrchMapBlocked])
+	s.guards, errs[1] = entries[uint32, bpf.OrchGuard](d.maps[bpf.OrchMapGuards])
+	s.callers, errs[2] = entries[uint32, bpf.OrchCaller](d.maps[bpf.OrchMapCallers])
 	return s, errors.Join(all.Err(), errors.Join(errs[:]...))
 }

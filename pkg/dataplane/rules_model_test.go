@@ -445,7 +445,7 @@ func (m *ruleModel) fail(what string, p modelPacket, got, want api.NetRule) {
 func (m *ruleModel) refusals() map[api.NetRule]uint64 {
 	counts := make(map[api.NetRule]uint64)
 	for verdict, rule := range ruleOf {
-		values, err := perCPU[bpf.OrchCounter](m.d.maps["verdicts"], uint32(verdict))
+		values, err := perCPU[bpf.OrchCounter](m.d.maps[bpf.OrchMapVerdicts], uint32(verdict))
 		if err != nil {
 			m.t.Fatal(err)
 		}

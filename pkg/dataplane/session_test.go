@@ -36,7 +36,7 @@ func TestIdleSessionMakesRoom(t *testing.T) {
 	key := bpf.OrchSessionKey{Client: be32(client), Backend: be32(task), ClientPort: be16(51000), BackendPort: be16(80), Proto: 17}
 	idle := bpf.OrchSession{Client: be32(client), ClientPort: be16(51000), Dest: be32(addr("192.0.2.7")), DestPort: be16(8080),
 		Via: be32(a), Seen: now - 1 - ticksOf(d.cfg.UDPIdle)}
-	if err := d.maps["udp_sessions"].Put(key, idle); err != nil {
+	if err := d.maps[bpf.OrchMapUdpSessions].Put(key, idle); err != nil {
 		t.Fatal(err)
 	}
 	datagram := slices.Concat([]byte{0x45, 0, 0, 32, 0, 1, 0x40, 0, 64, 17, 0, 0}, client.AsSlice(), a.AsSlice(), make([]byte, 12))
@@ -47,10 +47,10 @@ func TestIdleSessionMakesRoom(t *testing.T) {
 		t.Fatal(err)
 	}
 	var s bpf.OrchSession
-	if err := d.maps["udp_sessions"].Lookup(key, &s); err != nil || s.Dest != be32(a) {
+	if err := d.maps[bpf.OrchMapUdpSessions].Lookup(key, &s); err != nil || s.Dest != be32(a) {
 		t.Errorf("the new session: %+v, %v", s, err)
 	}
-	if err := d.maps["udp_brief_sessions"].Lookup(key, &s); !errors.Is(err, ebpf.ErrKeyNotExist) {
+	if err := d.maps[bpf.OrchMapUdpBriefSessions].Lookup(key, &s); !errors.Is(err, ebpf.ErrKeyNotExist) {
 		t.Errorf("the key has a second session: %+v, %v", s, err)
 	}
 }
@@ -84,7 +84,7 @@ func TestTaskSpeaksAfterAReset(t *testing.T) {
 		flags |= bpf.OrchSeenSEEN_ESTABLISHED
 		s := bpf.OrchSession{Client: be32(client), ClientPort: be16(51000), Dest: be32(a), DestPort: be16(8080),
 			Via: be32(a), Seen: now - 10*ticksTCPClosed, Flags: flags}
-		if err := d.maps["brief_sessions"].Put(key, s); err != nil {
+		if err := d.maps[bpf.OrchMapBriefSessions].Put(key, s); err != nil {
 			t.Fatal(err)
 		}
 		_, out, err := d.pins.Programs.FromTask.Test(slices.Concat(make([]byte, 12), []byte{8, 0}, packet))
@@ -136,7 +136,7 @@ func TestAnswerOfAMasqueradedDatagram(t *testing.T) {
 		}
 		idle := func(ticks uint32) {
 			t.Helper()
-			if err := d.maps["udp_brief_flows"].Put(sent, bpf.OrchFlow{Seen: now - ticks}); err != nil {
+			if err := d.maps[bpf.OrchMapUdpBriefFlows].Put(sent, bpf.OrchFlow{Seen: now - ticks}); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/cilium/ebpf"
 
+	"github.com/orch-dev/orch/bpf"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -56,29 +57,53 @@ func countListed(list string) (count uint32) {
 // setSizes sets the sizes of the maps. Tests also load the programs of earlier releases, which have fewer maps.
 func setSizes(spec *ebpf.CollectionSpec, cfg Config, cpus cpus) {
 	sizes := map[string]uint32{
-		"endpoints": cfg.MaxEndpoints, "members": cfg.MaxMembers, "departed": cfg.MaxMembers, "hops": cfg.MaxMembers,
-		"frontends": cfg.MaxFrontends, "frontends6": cfg.MaxFrontends, "tables": cfg.MaxFrontends, "frontend_stats": cfg.MaxFrontends, "handshakes": cfg.MaxFrontends,
-		"backends": cfg.MaxBackends, "backend_stats": cfg.MaxBackends, "handshake_sums": cfg.MaxBackends, "failures": cfg.MaxBackends,
-		"outcomes": cfg.MaxBackends, "restraints": cfg.MaxBackends, "detours": cfg.MaxFrontends, "served_ports": cfg.MaxFrontends,
-		"more_frontend_stats": cfg.MaxFrontends, "more_handshakes": cfg.MaxFrontends, "more_backend_stats": cfg.MaxBackends,
-		"guards": cfg.MaxFrontends, "callers": api.MaxCallers, "net_pairs": api.MaxNetworkPairs, "rules": api.MaxRuleEntries,
-		"blocked": mostSingleBlocks, "gaps": cfg.MaxFrontends,
+		bpf.OrchMapEndpoints:         cfg.MaxEndpoints,
+		bpf.OrchMapMembers:           cfg.MaxMembers,
+		bpf.OrchMapDeparted:          cfg.MaxMembers,
+		bpf.OrchMapHops:              cfg.MaxMembers,
+		bpf.OrchMapFrontends:         cfg.MaxFrontends,
+		bpf.OrchMapFrontends6:        cfg.MaxFrontends,
+		bpf.OrchMapTables:            cfg.MaxFrontends,
+		bpf.OrchMapFrontendStats:     cfg.MaxFrontends,
+		bpf.OrchMapHandshakes:        cfg.MaxFrontends,
+		bpf.OrchMapBackends:          cfg.MaxBackends,
+		bpf.OrchMapBackendStats:      cfg.MaxBackends,
+		bpf.OrchMapHandshakeSums:     cfg.MaxBackends,
+		bpf.OrchMapFailures:          cfg.MaxBackends,
+		bpf.OrchMapOutcomes:          cfg.MaxBackends,
+		bpf.OrchMapRestraints:        cfg.MaxBackends,
+		bpf.OrchMapDetours:           cfg.MaxFrontends,
+		bpf.OrchMapServedPorts:       cfg.MaxFrontends,
+		bpf.OrchMapMoreFrontendStats: cfg.MaxFrontends,
+		bpf.OrchMapMoreHandshakes:    cfg.MaxFrontends,
+		bpf.OrchMapMoreBackendStats:  cfg.MaxBackends,
+		bpf.OrchMapGuards:            cfg.MaxFrontends,
+		bpf.OrchMapCallers:           api.MaxCallers,
+		bpf.OrchMapNetPairs:          api.MaxNetworkPairs,
+		bpf.OrchMapRules:             api.MaxRuleEntries,
+		bpf.OrchMapBlocked:           mostSingleBlocks,
+		bpf.OrchMapGaps:              cfg.MaxFrontends,
 	}
-	for kind, size := range map[string]uint32{
-		"flows": cfg.MaxFlows, "flows6": cfg.MaxFlows / ipv6Share, "sessions": cfg.MaxSessions, "sessions6": cfg.MaxSessions / ipv6Share,
+	for group, share := range map[flowMaps]uint32{
+		lastingMaps:    1,
+		briefMaps:      briefShare,
+		udpLastingMaps: udpShare,
+		udpBriefMaps:   udpShare * briefShare,
 	} {
-		sizes[kind], sizes["brief_"+kind] = size, size/briefShare
-		sizes["udp_"+kind], sizes["udp_brief_"+kind] = size/udpShare, size/udpShare/briefShare
+		sizes[group.flows] = cfg.MaxFlows / share
+		sizes[group.flows6] = cfg.MaxFlows / ipv6Share / share
+		sizes[group.sessions] = cfg.MaxSessions / share
+		sizes[group.sessions6] = cfg.MaxSessions / ipv6Share / share
 	}
 	// An evicted flow matters little: the Maglev table chooses the same backend again. An outbound call only needs its
 	// entry until the reply.
-	sizes["udp_brief_flows"] /= 2
-	sizes["udp_brief_flows6"] /= 2
-	if spec.Maps["more_backend_stats"] != nil {
+	sizes[bpf.OrchMapUdpBriefFlows] /= 2
+	sizes[bpf.OrchMapUdpBriefFlows6] /= 2
+	if spec.Maps[bpf.OrchMapMoreBackendStats] != nil {
 		low := min(lowIDs, lowCounters/cpus.possible)
-		sizes["backend_stats"], sizes["reply_stats"] = min(cfg.MaxBackends, low), low/backendShare
-		sizes["frontend_stats"] = min(cfg.MaxFrontends, low/backendShare)
-		sizes["handshakes"] = sizes["frontend_stats"]
+		sizes[bpf.OrchMapBackendStats], sizes[bpf.OrchMapReplyStats] = min(cfg.MaxBackends, low), low/backendShare
+		sizes[bpf.OrchMapFrontendStats] = min(cfg.MaxFrontends, low/backendShare)
+		sizes[bpf.OrchMapHandshakes] = sizes[bpf.OrchMapFrontendStats]
 	}
 	for name, m := range spec.Maps {
 		if size, ok := sizes[name]; ok {

@@ -32,35 +32,35 @@ func prepareSpec(cfg Config, uplink int) (*ebpf.CollectionSpec, error) {
 		return nil, err
 	}
 	setSizes(spec, cfg, cpus)
-	if spec.Programs["from_merge"] == nil { // tests also load releases, whose merge device drops all
-		spec.Programs["from_merge"] = dropAll()
+	if spec.Programs[bpf.OrchProgFromMerge] == nil { // tests also load releases, whose merge device drops all
+		spec.Programs[bpf.OrchProgFromMerge] = dropAll()
 	}
 	if xdpFrags() {
-		spec.Programs["uplink_xdp"].Flags |= unix.BPF_F_XDP_HAS_FRAGS
+		spec.Programs[bpf.OrchProgUplinkXdp].Flags |= unix.BPF_F_XDP_HAS_FRAGS
 	}
 	if features.HaveProgramHelper(ebpf.SchedCLS, asm.FnKtimeGetCoarseNs) != nil {
 		useFineClock(spec)
 	}
-	constants := map[string]any{"uplink_ifindex": uint32(uplink), "ticks_udp_idle": ticksOf(cfg.UDPIdle)}
+	constants := map[string]any{bpf.OrchVarUplinkIfindex: uint32(uplink), bpf.OrchVarTicksUdpIdle: ticksOf(cfg.UDPIdle)}
 	// Set the other constants only if they differ from the default: tests also load the programs of
 	// the first release, which lack some of these constants.
-	if sessions := spec.Maps["udp_sessions"]; sessions != nil {
-		constants["udp_allowance"] = sessions.MaxEntries / taskShare / max(1, ticksOf(cfg.UDPIdle))
+	if sessions := spec.Maps[bpf.OrchMapUdpSessions]; sessions != nil {
+		constants[bpf.OrchVarUdpAllowance] = sessions.MaxEntries / taskShare / max(1, ticksOf(cfg.UDPIdle))
 	}
 	if cfg.Port != api.OverlayPort {
-		constants["overlay_port"] = be16(cfg.Port)
+		constants[bpf.OrchVarOverlayPort] = be16(cfg.Port)
 	}
 	// Linux 5.12 lifted the limit, and also added this helper.
 	if features.HaveProgramHelper(ebpf.SchedCLS, asm.FnCheckMtu) != nil {
-		constants["peer_keeps_mtu"] = true
+		constants[bpf.OrchVarPeerKeepsMtu] = true
 	}
-	if spec.Variables["keeps_marks"] != nil && !clearsMarks() {
-		constants["keeps_marks"] = true
+	if spec.Variables[bpf.OrchVarKeepsMarks] != nil && !clearsMarks() {
+		constants[bpf.OrchVarKeepsMarks] = true
 	}
 	if dev, err := netlink.LinkByIndex(uplink); err == nil && dev.Type() == "bridge" {
-		constants["uplink_is_bridge"] = true
+		constants[bpf.OrchVarUplinkIsBridge] = true
 	} else if err == nil && isBare(dev) {
-		constants["uplink_is_bare"] = true
+		constants[bpf.OrchVarUplinkIsBare] = true
 	}
 	for name, value := range constants {
 		if err := spec.Variables[name].Set(value); err != nil {

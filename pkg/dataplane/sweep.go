@@ -110,7 +110,7 @@ func (d *Dataplane) passes() ([]pass, error) {
 	if guarded {
 		passes = append(passes, rules.refuseSessions)
 	}
-	if resolved := d.maps["resolved"]; resolved != nil { // tests also load the programs of earlier releases
+	if resolved := d.maps[bpf.OrchMapResolved]; resolved != nil { // tests also load the programs of earlier releases
 		passes = append(passes, passOver(resolved, func(_ bpf.OrchResolvedKey, v bpf.OrchResolved) bool {
 			return idleTicks(now.now, v.Seen) > ticksOf(resolvedLife)
 		}))
@@ -118,8 +118,8 @@ func (d *Dataplane) passes() ([]pass, error) {
 	if len(s.endpoints) == 0 {
 		// While there are tasks, new fragments replace old ones.
 		passes = append(passes,
-			passOver(d.maps["fragments"], func(bpf.OrchFragmentKey, bpf.OrchFragment) bool { return true }),
-			passOver(d.maps["fragments6"], func(bpf.OrchFragment6Key, bpf.OrchFragment) bool { return true }))
+			passOver(d.maps[bpf.OrchMapFragments], func(bpf.OrchFragmentKey, bpf.OrchFragment) bool { return true }),
+			passOver(d.maps[bpf.OrchMapFragments6], func(bpf.OrchFragment6Key, bpf.OrchFragment) bool { return true }))
 	}
 	return passes, nil
 }
@@ -139,12 +139,12 @@ func (d *Dataplane) passesWithoutPlan(now clock) []pass {
 
 // flowPasses returns a pass over each map of flows or sessions. The functions say which entries have ended.
 func (d *Dataplane) flowPasses(flow func(flowID, bpf.OrchFlow) bool, session func(bpf.OrchSessionKey, bpf.OrchSession) bool) (passes []pass) {
-	for _, prefix := range prefixesIn(d.maps) {
+	for _, group := range flowMapsIn(d.maps) {
 		passes = append(passes,
-			countingPass(d, prefix+"flows", func(k bpf.OrchFlowKey, f bpf.OrchFlow) bool { return flow(flowIDOf(k), f) }),
-			countingPass(d, prefix+"flows6", func(k bpf.OrchFlow6Key, f bpf.OrchFlow) bool { return flow(flowIDOf6(k), f) }),
-			countingPass(d, prefix+"sessions", session),
-			countingPass(d, prefix+"sessions6", func(k bpf.OrchSession6Key, v bpf.OrchSession6) bool { return session(k.K, v.S) }))
+			countingPass(d, group.flows, func(k bpf.OrchFlowKey, f bpf.OrchFlow) bool { return flow(flowIDOf(k), f) }),
+			countingPass(d, group.flows6, func(k bpf.OrchFlow6Key, f bpf.OrchFlow) bool { return flow(flowIDOf6(k), f) }),
+			countingPass(d, group.sessions, session),
+			countingPass(d, group.sessions6, func(k bpf.OrchSession6Key, v bpf.OrchSession6) bool { return session(k.K, v.S) }))
 	}
 	return passes
 }
@@ -196,7 +196,7 @@ func (d *Dataplane) backendGone(s *state, f bpf.OrchFlow) bool {
 		return false
 	}
 	var b bpf.OrchBackend
-	err := d.maps["backends"].Lookup(f.Backend, &b)
+	err := d.maps[bpf.OrchMapBackends].Lookup(f.Backend, &b)
 	return err == nil && b.Addr != f.Addr
 }
 
@@ -208,7 +208,7 @@ func (d *Dataplane) endGone(s *state, k bpf.OrchSessionKey, v bpf.OrchSession) b
 	now := &state{node: s.node, endpoints: make(map[uint32]bpf.OrchEndpoint)}
 	for _, addr := range []uint32{k.Backend, v.Client} {
 		var e bpf.OrchEndpoint
-		err := d.maps["endpoints"].Lookup(addr, &e)
+		err := d.maps[bpf.OrchMapEndpoints].Lookup(addr, &e)
 		if err == nil {
 			now.endpoints[addr] = e
 		} else if !errors.Is(err, ebpf.ErrKeyNotExist) {

@@ -60,11 +60,11 @@ func testRunDeletesIdleEntries(t *testing.T) {
 		f := bpf.OrchFlow{Backend: backend, Addr: be32(task), Seen: seen}
 		sk := bpf.OrchSessionKey{Client: be32(client), Backend: be32(task), ClientPort: be16(port), BackendPort: be16(80), Proto: unix.IPPROTO_UDP}
 		s := bpf.OrchSession{Client: be32(client), ClientPort: be16(port), Dest: be32(a), DestPort: be16(8080), Via: be32(a), Seen: seen}
-		for _, prefix := range prefixesIn(d.maps) {
-			put(prefix+"flows", fk, f)
-			put(prefix+"flows6", bpf.OrchFlow6Key{K: fk}, f)
-			put(prefix+"sessions", sk, s)
-			put(prefix+"sessions6", bpf.OrchSession6Key{K: sk}, bpf.OrchSession6{S: s})
+		for _, group := range flowMapsIn(d.maps) {
+			put(group.flows, fk, f)
+			put(group.flows6, bpf.OrchFlow6Key{K: fk}, f)
+			put(group.sessions, sk, s)
+			put(group.sessions6, bpf.OrchSession6Key{K: sk}, bpf.OrchSession6{S: s})
 		}
 	}
 	left := func() map[string]int {
@@ -102,7 +102,7 @@ func testRunDeletesIdleEntries(t *testing.T) {
 		t.Errorf("fill (-want +got):\n%s", diff)
 	}
 	var f bpf.OrchFlow
-	if err := d.maps["flows"].Lookup(bpf.OrchFlowKey{Client: be32(client), Dest: be32(a), ClientPort: be16(used), DestPort: be16(8080), Proto: unix.IPPROTO_UDP}, &f); err != nil {
+	if err := d.maps[bpf.OrchMapFlows].Lookup(bpf.OrchFlowKey{Client: be32(client), Dest: be32(a), ClientPort: be16(used), DestPort: be16(8080), Proto: unix.IPPROTO_UDP}, &f); err != nil {
 		t.Errorf("the flow in use: %v", err)
 	}
 }
@@ -135,6 +135,8 @@ func TestSweepTakesSteps(t *testing.T) {
 }
 
 var remembering = []string{
-	"flows", "flows6", "brief_flows", "brief_flows6", "sessions", "sessions6", "brief_sessions", "brief_sessions6",
-	"udp_flows", "udp_flows6", "udp_brief_flows", "udp_brief_flows6", "udp_sessions", "udp_sessions6", "udp_brief_sessions", "udp_brief_sessions6",
+	bpf.OrchMapFlows, bpf.OrchMapFlows6, bpf.OrchMapBriefFlows, bpf.OrchMapBriefFlows6,
+	bpf.OrchMapSessions, bpf.OrchMapSessions6, bpf.OrchMapBriefSessions, bpf.OrchMapBriefSessions6,
+	bpf.OrchMapUdpFlows, bpf.OrchMapUdpFlows6, bpf.OrchMapUdpBriefFlows, bpf.OrchMapUdpBriefFlows6,
+	bpf.OrchMapUdpSessions, bpf.OrchMapUdpSessions6, bpf.OrchMapUdpBriefSessions, bpf.OrchMapUdpBriefSessions6,
 }

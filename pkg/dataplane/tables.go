@@ -7,6 +7,8 @@ import (
 
 	"github.com/cilium/ebpf"
 	"golang.org/x/sync/errgroup"
+
+	"github.com/orch-dev/orch/bpf"
 )
 
 // For each change of a map of maps, the kernel waits some milliseconds until no program uses the
@@ -113,7 +115,7 @@ func rewriteTable(tables *ebpf.Map, id uint32, have, want []uint32) (bool, error
 
 func (d *Dataplane) newTable(content []uint32) (*ebpf.Map, error) {
 	parts := pack(content)
-	spec := d.spec.Maps["tables"].InnerMap.Copy()
+	spec := d.spec.Maps[bpf.OrchMapTables].InnerMap.Copy()
 	spec.MaxEntries = uint32(len(parts))
 	inner, err := ebpf.NewMap(spec)
 	if err != nil {

@@ -48,13 +48,13 @@ func TestShortRepliesFollowUnmarkedOnes(t *testing.T) {
 	change := func(edit func(*bpf.OrchUnmarking)) {
 		t.Helper()
 		var perCPU []bpf.OrchUnmarking
-		if err := d.maps["unmarking"].Lookup(uint32(0), &perCPU); err != nil {
+		if err := d.maps[bpf.OrchMapUnmarking].Lookup(uint32(0), &perCPU); err != nil {
 			t.Fatal(err)
 		}
 		for i := range perCPU {
 			edit(&perCPU[i])
 		}
-		if err := d.maps["unmarking"].Put(uint32(0), perCPU); err != nil {
+		if err := d.maps[bpf.OrchMapUnmarking].Put(uint32(0), perCPU); err != nil {
 			t.Fatal(err)
 		}
 	}

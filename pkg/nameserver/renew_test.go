@@ -61,8 +61,8 @@ func pinCallMaps(t *testing.T) (pins dataplane.CallPins, resolved *ebpf.Map) {
 		must(t, m.Pin(filepath.Join(dir, name)))
 		return m
 	}
-	pin("calls")
-	return dataplane.CallPins{Calls: filepath.Join(dir, "calls"), Resolved: filepath.Join(dir, "resolved")}, pin("resolved")
+	pin(bpf.OrchMapCalls)
+	return dataplane.CallPins{Calls: filepath.Join(dir, bpf.OrchMapCalls), Resolved: filepath.Join(dir, bpf.OrchMapResolved)}, pin(bpf.OrchMapResolved)
 }
 
 // serveInTask starts a name server in the task's namespace, for which every name has one address.

@@ -45,7 +45,7 @@ func (o object) load() (*ebpf.CollectionSpec, error) {
 	}
 	spec, err := bpf.LoadOrch()
 	if err == nil && o.KeepsMarks {
-		err = spec.Variables["keeps_marks"].Set(true)
+		err = spec.Variables[bpf.OrchVarKeepsMarks].Set(true)
 	}
 	return spec, err
 }

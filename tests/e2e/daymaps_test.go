@@ -93,10 +93,10 @@ func frontendName(addr netip.Addr, port uint16, udp bool) string {
 // pinnedMaps describes the entries of the maps that decide where packets go.
 func pinnedMaps(dir string) (lines []string, err error) {
 	const udp = 17
-	members, membersErr := readPinned[uint32, uint32](dir, "members")
-	endpoints, endpointsErr := readPinned[uint32, bpf.OrchEndpoint](dir, "endpoints")
-	frontends, frontendsErr := readPinned[bpf.OrchFrontendKey, bpf.OrchFrontend](dir, "frontends")
-	backends, backendsErr := readPinned[uint32, bpf.OrchBackend](dir, "backends")
+	members, membersErr := readPinned[uint32, uint32](dir, bpf.OrchMapMembers)
+	endpoints, endpointsErr := readPinned[uint32, bpf.OrchEndpoint](dir, bpf.OrchMapEndpoints)
+	frontends, frontendsErr := readPinned[bpf.OrchFrontendKey, bpf.OrchFrontend](dir, bpf.OrchMapFrontends)
+	backends, backendsErr := readPinned[uint32, bpf.OrchBackend](dir, bpf.OrchMapBackends)
 	for addr := range members {
 		lines = append(lines, fmt.Sprintf(memberLine, kernelAddr(addr)))
 	}

@@ -25,38 +25,56 @@ import (
 // observed has the maps that the programs write, and how the passes after the first copy them. nil
 // means that they are not copied. All other maps hold the plan, and only the daemon writes them.
 var observed = map[string]func(*transfer) error{
-	"flows": (*transfer).copyEntries, "flows6": (*transfer).copyEntries,
-	"sessions": (*transfer).copyEntries, "sessions6": (*transfer).copyEntries,
-	"brief_flows": (*transfer).copyEntries, "brief_flows6": (*transfer).copyEntries,
-	"brief_sessions": (*transfer).copyEntries, "brief_sessions6": (*transfer).copyEntries,
-	"udp_flows": (*transfer).copyEntries, "udp_flows6": (*transfer).copyEntries,
-	"udp_sessions": (*transfer).copyEntries, "udp_sessions6": (*transfer).copyEntries,
-	"udp_brief_flows": (*transfer).copyEntries, "udp_brief_flows6": (*transfer).copyEntries,
-	"udp_brief_sessions": (*transfer).copyEntries, "udp_brief_sessions6": (*transfer).copyEntries,
-	"fragments": (*transfer).copyEntries, "fragments6": (*transfer).copyEntries,
-	"resolved": (*transfer).copyEntries, "talks": (*transfer).copyEntries,
-	"departed": (*transfer).copyEntries, "gaps": (*transfer).copyEntries,
-	"frontend_stats": (*transfer).addCounters, "backend_stats": (*transfer).addCounters, "verdicts": (*transfer).addCounters,
-	"handshakes": (*transfer).addCounters, "examples": (*transfer).addCounters, "reply_stats": (*transfer).addCounters,
+	bpf.OrchMapFlows:             (*transfer).copyEntries,
+	bpf.OrchMapFlows6:            (*transfer).copyEntries,
+	bpf.OrchMapSessions:          (*transfer).copyEntries,
+	bpf.OrchMapSessions6:         (*transfer).copyEntries,
+	bpf.OrchMapBriefFlows:        (*transfer).copyEntries,
+	bpf.OrchMapBriefFlows6:       (*transfer).copyEntries,
+	bpf.OrchMapBriefSessions:     (*transfer).copyEntries,
+	bpf.OrchMapBriefSessions6:    (*transfer).copyEntries,
+	bpf.OrchMapUdpFlows:          (*transfer).copyEntries,
+	bpf.OrchMapUdpFlows6:         (*transfer).copyEntries,
+	bpf.OrchMapUdpSessions:       (*transfer).copyEntries,
+	bpf.OrchMapUdpSessions6:      (*transfer).copyEntries,
+	bpf.OrchMapUdpBriefFlows:     (*transfer).copyEntries,
+	bpf.OrchMapUdpBriefFlows6:    (*transfer).copyEntries,
+	bpf.OrchMapUdpBriefSessions:  (*transfer).copyEntries,
+	bpf.OrchMapUdpBriefSessions6: (*transfer).copyEntries,
+	bpf.OrchMapFragments:         (*transfer).copyEntries,
+	bpf.OrchMapFragments6:        (*transfer).copyEntries,
+	bpf.OrchMapResolved:          (*transfer).copyEntries,
+	bpf.OrchMapTalks:             (*transfer).copyEntries,
+	bpf.OrchMapDeparted:          (*transfer).copyEntries,
+	bpf.OrchMapGaps:              (*transfer).copyEntries,
+	bpf.OrchMapFrontendStats:     (*transfer).addCounters,
+	bpf.OrchMapBackendStats:      (*transfer).addCounters,
+	bpf.OrchMapVerdicts:          (*transfer).addCounters,
+	bpf.OrchMapHandshakes:        (*transfer).addCounters,
+	bpf.OrchMapExamples:          (*transfer).addCounters,
+	bpf.OrchMapReplyStats:        (*transfer).addCounters,
 	// Not copied: the counters of high ids begin at 0 again.
-	"more_frontend_stats": nil, "more_backend_stats": nil, "more_handshakes": nil, "more_reply_stats": nil,
+	bpf.OrchMapMoreFrontendStats: nil,
+	bpf.OrchMapMoreBackendStats:  nil,
+	bpf.OrchMapMoreHandshakes:    nil,
+	bpf.OrchMapMoreReplyStats:    nil,
 
-	"handshake_sums": nil, // not copied: readers use only the increase
-	"failures":       nil, // likewise
-	"outcomes":       nil, // likewise
-	"served_ports":   nil, // not copied: the next handshake sets it
-	"restraints":     nil, // not copied: the daemon renews them every second
-	"detours":        nil, // likewise
-	"waiting":        nil, // not copied: a few connections are counted twice
-	"shares":         nil, // not copied: clients begin with full shares
-	"calls":          nil, // not copied: the daemon empties it every few seconds
-	"packet_room":    nil, // scratch memory
-	"unmarking":      nil, // user space chooses a new secret
-	"entrances":      nil, // not copied: the daemon fills it soon after its start
-	"handovers":      nil, // not copied: its entries last for seconds
-	"allowances":     nil, // not copied: its entries last for a tick
-	"neighbours":     nil, // likewise
-	"hops":           nil, // a cache of the routing table
+	bpf.OrchMapHandshakeSums: nil, // not copied: readers use only the increase
+	bpf.OrchMapFailures:      nil, // likewise
+	bpf.OrchMapOutcomes:      nil, // likewise
+	bpf.OrchMapServedPorts:   nil, // not copied: the next handshake sets it
+	bpf.OrchMapRestraints:    nil, // not copied: the daemon renews them every second
+	bpf.OrchMapDetours:       nil, // likewise
+	bpf.OrchMapWaiting:       nil, // not copied: a few connections are counted twice
+	bpf.OrchMapShares:        nil, // not copied: clients begin with full shares
+	bpf.OrchMapCalls:         nil, // not copied: the daemon empties it every few seconds
+	bpf.OrchMapPacketRoom:    nil, // scratch memory
+	bpf.OrchMapUnmarking:     nil, // user space chooses a new secret
+	bpf.OrchMapEntrances:     nil, // not copied: the daemon fills it soon after its start
+	bpf.OrchMapHandovers:     nil, // not copied: its entries last for seconds
+	bpf.OrchMapAllowances:    nil, // not copied: its entries last for a tick
+	bpf.OrchMapNeighbours:    nil, // likewise
+	bpf.OrchMapHops:          nil, // a cache of the routing table
 }
 
 // Carried reports how the entries of a map were copied to another layout or size.
@@ -207,14 +225,14 @@ func (s *Set) finishCopying() error {
 // are not copied yet: see may_be_reply in task.h. That ends at ticks 0, or by itself two ticks later.
 func (s *Set) holdReplies(ticks uint32) error {
 	var node bpf.OrchNodeConfig
-	if err := s.Maps["node_config"].Lookup(uint32(0), &node); err != nil {
+	if err := s.Maps[bpf.OrchMapNodeConfig].Lookup(uint32(0), &node); err != nil {
 		return fmt.Errorf("read node_config: %w", err)
 	}
 	if node.MovedAt == ticks {
 		return nil
 	}
 	node.MovedAt = ticks
-	if err := s.Maps["node_config"].Put(uint32(0), node); err != nil {
+	if err := s.Maps[bpf.OrchMapNodeConfig].Put(uint32(0), node); err != nil {
 		return fmt.Errorf("update node_config: %w", err)
 	}
 	return nil
@@ -326,7 +344,7 @@ func (t *transfer) addCounters() error {
 			value, ok := t.value.apply(old[cpu])
 			switch {
 			case !ok:
-			case t.Map != "examples":
+			case t.Map != bpf.OrchMapExamples:
 				add(now[cpu], value)
 			case allZero(now[cpu]):
 				copy(now[cpu], value)
@@ -351,7 +369,7 @@ func add(to, more []byte) {
 // copyTables puts the Maglev tables of all frontends into the new map. It asks for the ids
 // of frontends only, because each lookup takes milliseconds before Linux 6.8.
 func (s *Set) copyTables(t *transfer) error {
-	for _, name := range []string{"frontends", "frontends6"} {
+	for _, name := range []string{bpf.OrchMapFrontends, bpf.OrchMapFrontends6} {
 		var key []byte
 		var frontend bpf.OrchFrontend
 		all := s.Maps[name].Iterate()

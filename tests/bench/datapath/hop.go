@@ -54,7 +54,7 @@ func (n *node) openHops() (*ebpf.Map, error) {
 		if err != nil {
 			return nil, err
 		}
-		if info, err := m.Info(); err == nil && info.Name == "hops" {
+		if info, err := m.Info(); err == nil && info.Name == bpf.OrchMapHops {
 			return m, nil
 		}
 		m.Close()
