@@ -1,21 +1,11 @@
 package network
 
 import (
-	"bytes"
 	"slices"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 )
-
-// ListSize returns the number of ranges in a list's record. It is much faster than decoding the record.
-func ListSize(list *api.Record) int { return bytes.Count(list.Value, []byte("/")) }
-
-// IsBlockedList returns AddressList.Blocked of a list's record. It is much faster than decoding the record.
-func IsBlockedList(list *api.Record) bool {
-	afterRanges := list.Value[bytes.LastIndexByte(list.Value, ']')+1:]
-	return bytes.Contains(afterRanges, []byte(`"blocked":true`))
-}
 
 // ListUsers returns the sorted names of the services that need each list. A removed service needs its lists until
 // its tasks have stopped.

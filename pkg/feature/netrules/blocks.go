@@ -1,7 +1,6 @@
 package netrules
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -130,7 +129,7 @@ func (b *blockReader) count() (total int) {
 	}
 	for id, record := range network.BlockRecords.Encoded(b.snap) {
 		if b.read[id] == nil {
-			total += bytes.Count(record.Value, []byte("/")) // one in each range
+			total += network.CountBlocks(record)
 		}
 	}
 	return total
