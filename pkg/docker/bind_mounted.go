@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/internal/mounttable"
 )
 
 // After a reboot, a disk or a share may be mounted late, or not at all. A task would then find the empty directory below
@@ -34,11 +35,11 @@ func (m mountTables) checkTask(t *api.Task) error {
 // check fails if a path is empty or missing, and its file system should be mounted but is not. Only in that case
 // does check look at the path: a mounted share might hang.
 func (m mountTables) check(path string) error {
-	point := innermost(mountPoints(m.wanted), filepath.Clean(path))
+	point := innermost(mountPoints(m.wanted, mounttable.ParseFstab), filepath.Clean(path))
 	if point == "" {
 		return nil
 	}
-	present := mountPoints(m.present)
+	present := mountPoints(m.present, mounttable.ParseMounts)
 	if len(innermost(present, filepath.Clean(path))) >= len(point) {
 		return nil
 	}
@@ -51,18 +52,12 @@ func (m mountTables) check(path string) error {
 	return fmt.Errorf("%s has no data, because %s is not mounted: mount it, or remove its line from %s", path, point, m.wanted)
 }
 
-var unescapeMountPoint = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
-
 // mountPoints returns the mount points of a table, except those with the option noauto.
-func mountPoints(table string) (points []string) {
+func mountPoints(table string, parse func([]byte) []mounttable.Mount) (points []string) {
 	text, _ := os.ReadFile(table) // a machine may have no fstab
-	for line := range strings.Lines(string(text)) {
-		fields := strings.Fields(line) // source, mount point, type, options, and more
-		if len(fields) < 3 || strings.HasPrefix(fields[0], "#") {
-			continue
-		}
-		if len(fields) == 3 || !slices.Contains(strings.Split(fields[3], ","), "noauto") {
-			points = append(points, filepath.Clean(unescapeMountPoint.Replace(fields[1])))
+	for _, mount := range parse(text) {
+		if !slices.Contains(mount.Options, "noauto") {
+			points = append(points, mount.Point)
 		}
 	}
 	return points

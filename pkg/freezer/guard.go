@@ -6,35 +6,28 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"os/signal"
 	"slices"
 	"syscall"
 	"time"
+
+	"github.com/orch-dev/orch/pkg/internal/detached"
 )
 
 // StartGuard starts a process that ends the records' pauses after limit, or when this process ends. The command
 // must call RunGuard with the arguments that are appended to it. StartGuard returns when the guard is ready.
 // Dismiss ends the pauses too, and waits for the guard's end.
 func StartGuard(ctx context.Context, command []string, limit time.Duration, records []Record) (dismiss func(), err error) {
-	cmd := exec.Command(command[0], slices.Concat(command[1:], []string{limit.String()})...)
+	cmd := detached.Command(command[0], slices.Concat(command[1:], []string{limit.String()})...)
 	for _, r := range records {
 		cmd.Args = append(cmd.Args, string(r))
 	}
-	cmd.Dir, cmd.Stderr = "/", os.Stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // out of reach of signals for the parent's group
-	alive, inErr := cmd.StdinPipe()
-	ready, outErr := cmd.StdoutPipe()
-	if err = errors.Join(inErr, outErr); err == nil {
-		err = cmd.Start()
+	alive, err := cmd.StdinPipe()
+	if err == nil {
+		err = detached.Start(ctx, cmd)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("start the guard of the pause: %w", err)
-	}
-	defer context.AfterFunc(ctx, func() { _ = ready.Close() })()
-	if _, err := ready.Read(make([]byte, 1)); err != nil {
-		_ = cmd.Process.Kill()
-		return nil, fmt.Errorf("start the guard of the pause: %w", errors.Join(ctx.Err(), cmd.Wait()))
 	}
 	return func() {
 		_ = alive.Close()

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/orch-dev/orch/pkg/internal/mounttable"
 	"github.com/orch-dev/orch/pkg/priority"
 )
 
@@ -140,15 +141,14 @@ func hasFiles(name string) bool {
 // removeTree removes a directory and all mounts in it. It also removes the directory of all labs if
 // that is empty afterwards.
 func removeTree(dir string) error {
-	mounts, err := os.ReadFile("/proc/self/mountinfo")
+	table, err := os.ReadFile("/proc/self/mounts")
 	if err != nil {
 		return fmt.Errorf("list mounts: %w", err)
 	}
 	var inside []string
-	for line := range strings.Lines(string(mounts)) {
-		// Field 5 is the mount point (proc_pid_mountinfo(5)). Our names need no escapes.
-		if fields := strings.Fields(line); len(fields) > 4 && strings.HasPrefix(fields[4], dir+"/") {
-			inside = append(inside, fields[4])
+	for _, mount := range mounttable.ParseMounts(table) {
+		if strings.HasPrefix(mount.Point, dir+"/") {
+			inside = append(inside, mount.Point)
 		}
 	}
 	slices.Reverse(inside) // later mounts may be inside earlier ones

@@ -8,18 +8,17 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/internal/detached"
 	"github.com/orch-dev/orch/pkg/netdev"
 	"github.com/orch-dev/orch/pkg/priority"
 )
@@ -206,11 +205,9 @@ func (l *Lab) startDaemon(ctx context.Context, n *Node) error {
 	}
 	defer log.Close()
 
-	cmd := exec.Command(l.binary(n), l.daemonArgs(n)...)
+	cmd := detached.Command(l.binary(n), l.daemonArgs(n)...)
 	cmd.Env = l.environ(nil)
-	cmd.Dir = "/"
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	var awaitEnd func() error
 	// `ip netns exec` would hide the cgroup mounts behind a new /sys.
 	err = netdev.Do(n.NetNS, func() (err error) {

@@ -11,11 +11,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/orch-dev/orch/pkg/internal/detached"
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
@@ -194,11 +194,11 @@ func exchange(conn *net.UnixConn, req request, socket *os.File) ([]byte, error) 
 	if err != nil {
 		return nil, err
 	}
-	var rights []byte
+	var fds []int
 	if socket != nil {
-		rights = unix.UnixRights(int(socket.Fd()))
+		fds = append(fds, int(socket.Fd()))
 	}
-	if _, _, err := conn.WriteMsgUnix(data, rights, nil); err != nil {
+	if err := detached.Send(conn, data, fds...); err != nil {
 		return nil, err
 	}
 	return readResponse(conn)
@@ -311,11 +311,7 @@ func (v *Volume) command(epoch uint64) *exec.Cmd {
 			"--property", "RefuseManualStop=yes", // needrestart honours it, and a shutdown ignores it
 		}, args...)
 	}
-	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Dir = "/"
-	cmd.Stderr = os.Stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	return cmd
+	return detached.Command(args[0], args[1:]...)
 }
 
 // Clear kills the volume's process, and removes its mounts. When Clear has succeeded, nothing writes to the copy.

@@ -14,6 +14,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/orch-dev/orch/pkg/internal/detached"
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
@@ -191,33 +192,21 @@ func (p *process) answer(conn *net.UnixConn, handle func(*request, net.Conn) err
 
 // receive reads a request, and the socket that may come with it. The caller gets that socket also with an error.
 func receive(conn *net.UnixConn) (*request, net.Conn, error) {
-	data, rights := make([]byte, maxMessage), make([]byte, unix.CmsgSpace(4))
-	n, rightsLen, _, _, err := conn.ReadMsgUnix(data, rights)
+	data := make([]byte, maxMessage)
+	n, files, err := detached.Receive(conn, data, "link")
 	if err != nil {
 		return nil, nil, err
 	}
-	socket, err := socketIn(rights[:rightsLen])
-	if err != nil {
-		return nil, nil, err
+	var socket net.Conn
+	if files != nil { // addLink refuses a link without a socket
+		defer files[0].Close()
+		if socket, err = net.FileConn(files[0]); err != nil {
+			return nil, nil, err
+		}
 	}
 	req := &request{}
 	err = json.Unmarshal(data[:n], req)
 	return req, socket, err
-}
-
-// socketIn returns the socket that a control message passes, or nil.
-func socketIn(control []byte) (net.Conn, error) {
-	messages, _ := unix.ParseSocketControlMessage(control) // addLink refuses a link without a socket
-	if len(messages) != 1 {
-		return nil, nil
-	}
-	fds, _ := unix.ParseUnixRights(&messages[0])
-	if len(fds) != 1 {
-		return nil, nil
-	}
-	file := os.NewFile(uintptr(fds[0]), "link")
-	defer file.Close()
-	return net.FileConn(file)
 }
 
 // addLink takes a connection of the epoch's join. The caller holds p.mu.

@@ -2,17 +2,15 @@ package nameserver
 
 import (
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"os"
 	"syscall"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/dataplane"
 	"github.com/orch-dev/orch/pkg/dns"
+	"github.com/orch-dev/orch/pkg/internal/detached"
 )
 
 // A hand-over loses no query, because both processes read the same sockets for a moment:
@@ -86,34 +84,25 @@ func (p *Process) takeOver(old *server) error {
 
 func (p peer) sendSocket(socket syscall.Conn) error {
 	return withDescriptor(socket, func(fd int) error {
-		return p.patiently(func() error {
-			_, _, err := p.conn.WriteMsgUnix([]byte{0}, unix.UnixRights(fd), nil)
-			return err
-		})
+		return p.patiently(func() error { return detached.Send(p.conn, []byte{0}, fd) })
 	})
 }
 
 // receiveSocket returns the socket of one sendSocket, converted by open.
 func receiveSocket[S io.Closer](p peer, open func(*os.File) (S, error)) (socket S, err error) {
-	rights, n := make([]byte, len(unix.UnixRights(0))), 0
+	var files []*os.File
 	err = p.patiently(func() (err error) {
-		_, n, _, _, err = p.conn.ReadMsgUnix([]byte{0}, rights)
+		_, files, err = detached.Receive(p.conn, []byte{0}, "DNS socket")
 		return err
 	})
 	if err != nil {
 		return socket, err
 	}
-	messages, err := unix.ParseSocketControlMessage(rights[:n])
-	if err != nil || len(messages) != 1 {
+	if files == nil {
 		return socket, errors.New("the message has no socket")
 	}
-	fds, err := unix.ParseUnixRights(&messages[0])
-	if err != nil {
-		return socket, fmt.Errorf("receive a socket: %w", err)
-	}
-	received := os.NewFile(uintptr(fds[0]), "DNS socket")
-	defer received.Close()
-	return open(received)
+	defer files[0].Close()
+	return open(files[0])
 }
 
 // withDescriptor calls use with a socket's descriptor. Unlike os.File.Fd, it leaves the socket non-blocking.

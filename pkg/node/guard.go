@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"syscall"
@@ -15,6 +14,7 @@ import (
 	"github.com/orch-dev/orch/pkg/docker"
 	"github.com/orch-dev/orch/pkg/fence"
 	"github.com/orch-dev/orch/pkg/freezer"
+	"github.com/orch-dev/orch/pkg/internal/detached"
 )
 
 func fenceDir(runDir string) string { return filepath.Join(runDir, "fence") }
@@ -56,11 +56,9 @@ func (m *member) startGuard(lock *os.File) error {
 	if err != nil {
 		return fmt.Errorf("find this program: %w", err)
 	}
-	cmd := exec.Command(program, "guard", "--run-dir", m.RunDir, "--docker-host", m.DockerHost,
+	cmd := detached.Command(program, "guard", "--run-dir", m.RunDir, "--docker-host", m.DockerHost,
 		"--cluster", m.self.ClusterID, "--node", string(m.self.Node))
-	cmd.Dir, cmd.Stderr = "/", os.Stderr
 	cmd.ExtraFiles = []*os.File{lock} // locked for as long as the guard runs
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return err
 	}

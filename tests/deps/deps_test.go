@@ -46,6 +46,10 @@ var rules = map[string]rule{
 	"pkg/input": {},
 	// Starts programs for the adapters that run heavy ones.
 	"pkg/priority": {},
+	// Starts the processes that outlive the daemon.
+	"pkg/internal/detached": {},
+	// Parses tables of mounts for those who read them.
+	"pkg/internal/mounttable": {pure: true},
 
 	// Planners.
 	"loadbalancer":     {pure: true, ours: []string{"pkg/api"}},
@@ -94,14 +98,14 @@ var rules = map[string]rule{
 	"pkg/door":       {ours: []string{"pkg/api", "loadbalancer", "pkg/ballast", "pkg/outlier", "pkg/addrset", "pkg/door/http1", "pkg/door/wire"}, outside: []string{"github.com/klauspost/compress", "github.com/pires/go-proxyproto", "github.com/quic-go/quic-go", "github.com/tg123/go-htpasswd"}},
 	"pkg/fence":      {ours: []string{"pkg/api"}},
 	"pkg/floating":   {outside: []string{"github.com/vishvananda/netlink", "github.com/mdlayher/arp", "github.com/mdlayher/ndp"}},
-	"pkg/freezer":    {},
+	"pkg/freezer":    {ours: []string{"pkg/internal/detached"}},
 	"pkg/firewall":   {ours: []string{"pkg/api", "pkg/firewall/ruleset"}, outside: []string{"github.com/google/nftables", "github.com/vishvananda/netlink", "github.com/cilium/ebpf"}},
 	"pkg/membership": {ours: []string{"pkg/api"}, outside: []string{"github.com/hashicorp/memberlist"}},
 	"pkg/netdev":     {ours: []string{"pkg/api"}, outside: []string{"github.com/vishvananda/netlink", "github.com/vishvananda/netns", "github.com/google/nftables", "github.com/safchain/ethtool", "github.com/mdlayher/packet"}},
 	"pkg/wireguard":  {ours: []string{"pkg/api"}, outside: []string{"golang.zx2c4.com/wireguard/wgctrl", "github.com/vishvananda/netlink"}},
 	"pkg/signer":     {ours: []string{"pkg/api"}},
 	"pkg/restic":     {ours: []string{"internal/hostneeds", "pkg/api", "pkg/priority"}, outside: []string{"github.com/prometheus/procfs"}},
-	"pkg/mirror":     {ours: []string{"internal/hostneeds", "pkg/api", "pkg/tree"}},
+	"pkg/mirror":     {ours: []string{"pkg/internal/detached", "internal/hostneeds", "pkg/api", "pkg/tree"}},
 	"pkg/sysctl":     {},
 	"pkg/ballast":    {},
 	"pkg/usage":      {ours: []string{"pkg/api"}, outside: []string{"github.com/prometheus/procfs"}},
@@ -124,7 +128,7 @@ var rules = map[string]rule{
 	"pkg/door/http1": {outside: []string{"golang.org/x/net/http/httpguts"}},
 
 	// The Docker Engine: tasks, images and builds, and what they share.
-	"pkg/docker": {ours: dockerPart("pkg/docker/images", "pkg/docker/internal/logfiles", "pkg/freezer", "pkg/tree"), outside: []string{"github.com/moby/moby", "github.com/moby/go-archive", "github.com/moby/sys", "github.com/moby/term",
+	"pkg/docker": {ours: dockerPart("pkg/internal/mounttable", "pkg/docker/images", "pkg/docker/internal/logfiles", "pkg/freezer", "pkg/tree"), outside: []string{"github.com/moby/moby", "github.com/moby/go-archive", "github.com/moby/sys", "github.com/moby/term",
 		"github.com/containerd/errdefs",
 		"github.com/containerd/containerd/api", "google.golang.org/grpc"}},
 	"pkg/docker/images": {ours: dockerPart("pkg/input"), outside: []string{"github.com/moby/moby", "github.com/moby/docker-image-spec", "github.com/klauspost/compress",
@@ -150,7 +154,7 @@ var rules = map[string]rule{
 	"pkg/metrics": {ours: loop("pkg/atomicfile", "pkg/dataplane", "pkg/dns", "pkg/feature", "pkg/overview", "pkg/plain", "pkg/reboot", "consensus"), outside: []string{"github.com/prometheus/client_golang"}},
 
 	// The name server's process, and the daemon's side of it.
-	"pkg/nameserver": {ours: []string{"pkg/api", "pkg/dataplane", "pkg/dns", "pkg/netdev"}},
+	"pkg/nameserver": {ours: []string{"pkg/internal/detached", "pkg/api", "pkg/dataplane", "pkg/dns", "pkg/netdev"}},
 
 	// The subjects of pkg/control. Like features, they meet in feature.Manager.
 	"pkg/control/agents":           {ours: feature("pkg/control/internal/pace", "consensus/store")},
@@ -186,12 +190,12 @@ var rules = map[string]rule{
 	"pkg/feature/reboots":      {ours: feature("pkg/reboot", "pkg/risk")},
 	"pkg/feature/risks":        {ours: feature("pkg/overview", "pkg/risk")},
 	"pkg/feature/releases":     {ours: feature("pkg/door/pastroutes")},
-	"pkg/feature/volumes":      {ours: feature("pkg/tree"), outside: []string{"github.com/docker/go-units"}},
+	"pkg/feature/volumes":      {ours: feature("pkg/internal/mounttable", "pkg/tree"), outside: []string{"github.com/docker/go-units"}},
 	"pkg/feature/webui":        {ours: feature("pkg/ui")},
 
 	// The socket that answers Docker's API.
 	"pkg/feature/dockerapi":          {ours: feature("pkg/dockerview", "pkg/feature/dockerapi/dialect", "pkg/feature/dockerapi/holder", "pkg/feature/dockerapi/swarmapi"), outside: []string{"github.com/moby/moby/api"}},
-	"pkg/feature/dockerapi/holder":   {},
+	"pkg/feature/dockerapi/holder":   {ours: []string{"pkg/internal/detached"}},
 	"pkg/feature/dockerapi/dialect":  {ours: []string{"pkg/api"}},
 	"pkg/feature/dockerapi/swarmapi": {ours: feature("consensus/store", "pkg/dockerspec", "pkg/dockerview", "pkg/feature/dockerapi/dialect"), outside: []string{"github.com/moby/moby/api"}},
 

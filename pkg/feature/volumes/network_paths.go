@@ -12,6 +12,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/feature"
+	"github.com/orch-dev/orch/pkg/internal/mounttable"
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
@@ -57,9 +58,10 @@ func (f pathFinder) networkPaths(ctx context.Context, req *api.Paths) (*api.Path
 	if err != nil {
 		return nil, fmt.Errorf("list the node's mounts: %w", err)
 	}
+	mounts := mounttable.ParseMounts(table)
 	found := &api.Paths{}
 	for i, path := range req.Paths {
-		if slices.Contains(networkFileSystems, fileSystemOf(resolved.Paths[i], string(table))) {
+		if slices.Contains(networkFileSystems, fileSystemOf(resolved.Paths[i], mounts)) {
 			found.Paths = append(found.Paths, path)
 		}
 	}
@@ -97,19 +99,13 @@ func resolve(path string) string {
 	return filepath.Join(resolve(parent), filepath.Base(path))
 }
 
-var unescapeMountPoint = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`)
-
 // fileSystemOf returns the type of the innermost mount that has a path. Of two mounts on one point, the later counts.
-func fileSystemOf(path, mountTable string) (kind string) {
+func fileSystemOf(path string, mounts []mounttable.Mount) (kind string) {
 	longest := 0
-	for line := range strings.Lines(mountTable) {
-		fields := strings.Fields(line) // source, mount point, type, and more
-		if len(fields) < 3 {
-			continue
-		}
-		point := strings.TrimSuffix(unescapeMountPoint.Replace(fields[1]), "/") + "/"
+	for _, mount := range mounts {
+		point := strings.TrimSuffix(mount.Point, "/") + "/"
 		if strings.HasPrefix(path+"/", point) && len(point) >= longest {
-			kind, longest = fields[2], len(point)
+			kind, longest = mount.Type, len(point)
 		}
 	}
 	return kind

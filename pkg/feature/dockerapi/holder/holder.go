@@ -15,7 +15,7 @@ import (
 	"os"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"github.com/orch-dev/orch/pkg/internal/detached"
 )
 
 const (
@@ -69,7 +69,7 @@ func Run(ctx context.Context, path string) error {
 // lend sends both listeners to a daemon, and reports whether the daemon then dismisses this holder.
 func lend(daemon *net.UnixConn) (dismissed bool) {
 	_ = daemon.SetDeadline(time.Now().Add(time.Minute))
-	if _, _, err := daemon.WriteMsgUnix([]byte{0}, unix.UnixRights(listenerFD, controlFD), nil); err != nil {
+	if err := detached.Send(daemon, []byte{0}, listenerFD, controlFD); err != nil {
 		return false
 	}
 	_, err := daemon.Read([]byte{0})

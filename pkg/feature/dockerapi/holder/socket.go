@@ -7,11 +7,11 @@ import (
 	"io/fs"
 	"net"
 	"os"
-	"os/exec"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/orch-dev/orch/pkg/internal/detached"
 )
 
 // Socket is the daemon's side of a socket that a holder keeps open.
@@ -59,11 +59,12 @@ func (s *Socket) Exists() bool { return isAt(s.path, s.file) }
 // Hold starts a holder, in the place of an earlier daemon's. command calls Run with its last argument, which is
 // added here. Hold returns when the holder or ctx has ended. The holder outlives ctx.
 func (s *Socket) Hold(ctx context.Context, command []string) error {
-	cmd := exec.Command(command[0], command[1:]...)
+	cmd := detached.Command(command[0], command[1:]...)
 	cmd.Args = append(cmd.Args, s.path)
-	cmd.Dir, cmd.ExtraFiles = "/", []*os.File{s.listener, s.control}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	if err := start(cmd); err != nil {
+	cmd.ExtraFiles = []*os.File{s.listener, s.control}
+	starting, cancel := context.WithTimeout(context.WithoutCancel(ctx), startPatience)
+	defer cancel()
+	if err := detached.Start(starting, cmd); err != nil {
 		return fmt.Errorf("start the holder of %s: %w", s.path, err)
 	}
 	if s.previous != nil { // it may still finish its work
@@ -79,24 +80,6 @@ func (s *Socket) Hold(ctx context.Context, command []string) error {
 	case <-ended:
 		return fmt.Errorf("the holder of %s has ended: %v", s.path, cmd.ProcessState)
 	}
-}
-
-// start starts a holder, and waits until it is ready. The holder shares this process's log.
-func start(cmd *exec.Cmd) error {
-	cmd.Stderr = os.Stderr
-	ready, err := cmd.StdoutPipe()
-	if err != nil {
-		return err
-	}
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	defer time.AfterFunc(startPatience, func() { _ = cmd.Process.Kill() }).Stop()
-	if _, err := ready.Read([]byte{0}); err != nil {
-		_ = cmd.Wait()
-		return fmt.Errorf("it has ended before it was ready: %v", cmd.ProcessState)
-	}
-	return nil
 }
 
 // Close closes this process's descriptors.
@@ -121,26 +104,15 @@ func borrow(path string) (*Socket, error) {
 		return nil, err
 	}
 	_ = conn.SetDeadline(time.Now().Add(patience))
-	fds, err := receive(conn)
+	_, files, err := detached.Receive(conn, []byte{0}, path, controlPath(path))
+	if err == nil && files == nil {
+		err = errors.New("the holder has sent no listeners")
+	}
 	if err != nil {
 		conn.Close()
 		return nil, err
 	}
-	return &Socket{path: path, listener: os.NewFile(uintptr(fds[0]), path), control: os.NewFile(uintptr(fds[1]), controlPath(path)), previous: conn}, nil
-}
-
-// receive returns the two descriptors that lend has sent.
-func receive(conn *net.UnixConn) ([]int, error) {
-	rights := make([]byte, len(unix.UnixRights(listenerFD, controlFD)))
-	_, n, _, _, err := conn.ReadMsgUnix([]byte{0}, rights)
-	if err != nil {
-		return nil, err
-	}
-	messages, err := unix.ParseSocketControlMessage(rights[:n])
-	if err != nil || len(messages) != 1 || n != len(rights) {
-		return nil, errors.New("the holder has sent no listeners")
-	}
-	return unix.ParseUnixRights(&messages[0])
+	return &Socket{path: path, listener: files[0], control: files[1], previous: conn}, nil
 }
 
 // listen creates a socket that only its owner may use, from the first moment on. Package net cannot do that. Its
