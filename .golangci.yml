@@ -47,6 +47,10 @@ linters:
       # A test that sets something up says so by what it then asserts.
       - path: _test\.go
         linters: [errcheck, errorlint, bodyclose, misspell, forbidigo]
+      # Tests also call by path, as older programs do.
+      - path: _test\.go
+        linters: [staticcheck]
+        text: 'SA1019: \S*(rpc\.(Call|Stream|Content|Upload|OpenDuplex|Handle)|api\.Proc[A-Z])'
 formatters:
   enable:
     - gofmt

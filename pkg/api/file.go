@@ -281,7 +281,7 @@ type FileEntry struct {
 	// test guesses.
 	Digest string `json:"digest,omitempty"`
 	Data   []byte `json:"data,omitempty"` // of a config, in the answer to a FileRequest
-	// Warnings are only in the answer to ProcCreateFile.
+	// Warnings are only in the answer to CallCreateFile.
 	Warnings []string `json:"warnings,omitempty"`
 }
 

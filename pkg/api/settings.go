@@ -100,6 +100,8 @@ func ElectionCommand(timeout, lease time.Duration) string {
 }
 
 // DiskWarning is DiskWarningWithLease for a cluster with the default lease.
+//
+// Deprecated: Use [DiskWarningWithLease]. A cluster may have another lease.
 func DiskWarning(hostname string, write, timeout time.Duration) string {
 	return DiskWarningWithLease(hostname, write, timeout, DefaultLease)
 }

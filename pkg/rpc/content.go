@@ -17,7 +17,9 @@ import (
 // a download, and this header of an upload.
 const requestHeader = "Orch-Request"
 
-// HandleContent answers a procedure with the content that open returns.
+// HandleContent is ServeDownload for a path.
+//
+// Deprecated: Use [ServeDownload], whose types the compiler checks.
 func HandleContent[Req any](m *Mux, procedure string, open func(context.Context, *Req) (io.ReadCloser, error)) {
 	m.add(procedure, func(w http.ResponseWriter, r *http.Request) {
 		req := new(Req)
@@ -40,7 +42,9 @@ func HandleContent[Req any](m *Mux, procedure string, open func(context.Context,
 	})
 }
 
-// HandleUpload passes the body of a request to take.
+// HandleUpload is ServeUpload for a path.
+//
+// Deprecated: Use [ServeUpload], whose types the compiler checks.
 func HandleUpload[Req any](m *Mux, procedure string, take func(context.Context, *Req, io.Reader) error) {
 	m.add(procedure, func(w http.ResponseWriter, r *http.Request) {
 		req := new(Req)
@@ -57,7 +61,9 @@ func HandleUpload[Req any](m *Mux, procedure string, take func(context.Context, 
 	})
 }
 
-// Content calls a procedure of HandleContent.
+// Content is Download for a path.
+//
+// Deprecated: Use [Download], whose types the compiler checks.
 func Content[Req any](ctx context.Context, c *Client, procedure string, req *Req) (io.ReadCloser, error) {
 	body, err := json.Marshal(req)
 	if err != nil {
@@ -66,7 +72,9 @@ func Content[Req any](ctx context.Context, c *Client, procedure string, req *Req
 	return c.send(ctx, procedure, nil, bytes.NewReader(body))
 }
 
-// Upload calls a procedure of HandleUpload.
+// Upload is Send for a path.
+//
+// Deprecated: Use [Send], whose types the compiler checks.
 func Upload[Req any](ctx context.Context, c *Client, procedure string, req *Req, content io.Reader) error {
 	header, err := json.Marshal(req)
 	if err != nil {

@@ -72,7 +72,7 @@ func (d *Duplex) Receive() (*Frame, error) {
 	return f, clientError(err)
 }
 
-// Close ends a stream of OpenDuplex, also before the server has finished.
+// Close ends a stream of Open, also before the server has finished.
 func (d *Duplex) Close() { d.close() }
 
 // Writer returns a writer that sends data in frames of this kind.
@@ -124,8 +124,9 @@ func (r *frameReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// HandleDuplex adds a procedure with a two-way stream. The stream ends when fn returns. The context
-// ends when the client is gone.
+// HandleDuplex is ServeDuplex for a path.
+//
+// Deprecated: Use [ServeDuplex], whose types the compiler checks.
 func HandleDuplex[Req any](m *Mux, procedure string, fn func(context.Context, *Req, *Duplex) error) {
 	handler := connect.NewBidiStreamHandler(procedure, func(ctx context.Context, stream *connect.BidiStream[Frame, Frame]) error {
 		first, err := stream.Receive()
@@ -145,9 +146,9 @@ func HandleDuplex[Req any](m *Mux, procedure string, fn func(context.Context, *R
 	m.add(procedure, handler.ServeHTTP)
 }
 
-// OpenDuplex calls a procedure of HandleDuplex. The caller closes the stream. The stream has a
-// connection of its own: data that waits there for a slow receiver delays no other call. A client with a
-// tunnel is the exception.
+// OpenDuplex is Open for a path.
+//
+// Deprecated: Use [Open], whose types the compiler checks.
 func OpenDuplex[Req any](ctx context.Context, c *Client, procedure string, req *Req) (*Duplex, error) {
 	request, err := json.Marshal(req)
 	if err != nil {
