@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	bolt "go.etcd.io/bbolt"
+
+	"github.com/orch-dev/orch/internal/manual"
 )
 
 // boltLog stores Raft's log, term and vote in one bbolt file. Each method returns after
@@ -28,10 +30,10 @@ var (
 const boltTimeout = 5 * time.Second
 
 // damagedAdvice is what to do about a damaged log.
-const damagedAdvice = "stop the daemon, delete only node.json in its state directory, and start it again. " +
+var damagedAdvice = "stop the daemon, delete only node.json in its state directory, and start it again. " +
 	"If the other managers have a quorum, run `orch node rm --await-volumes NAME` on one of them, and join again. " +
 	"If not, run `orch cluster recover` on another manager first, or restore a backup. " +
-	"See https://github.com/orch-dev/orch/blob/main/docs/on-call.md#a-managers-log-is-damaged"
+	"See " + manual.DamagedLog.String()
 
 func openBolt(file string) (_ *boltLog, err error) {
 	defer func() {

@@ -1,9 +1,10 @@
 #!/bin/sh
-# Installs orch with its man pages, completions and systemd unit, or upgrades them. A daemon
+# Installs orch with its manual, man pages, completions and systemd unit, or upgrades them. A daemon
 # that runs is restarted, which neither containers nor their connections notice.
 #
 #   packaging/install.sh PATH-OF-ORCH
 set -eu
+umask 022 # all users read the manual
 [ $# = 1 ] || { echo "usage: $0 PATH-OF-ORCH" >&2; exit 1; }
 [ "$(id -u)" = 0 ] || { echo "install: needs root" >&2; exit 1; }
 here=$(cd "$(dirname "$0")" && pwd)
@@ -15,6 +16,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 # at this moment must be whole.
 install -D -m 0755 "$1" /usr/local/bin/.orch.new
 mv -f /usr/local/bin/.orch.new /usr/local/bin/orch
+rm -rf /usr/local/share/doc/orch # another version has other pages
 if [ -d "$here/share" ]; then # unpacked from a .tar.gz
 	cp -r "$here/share" /usr/local/
 else
@@ -26,7 +28,7 @@ if [ "$(cat /proc/1/comm)" != systemd ]; then
 	echo "install: /usr/local/bin/orch is there; no systemd here, start \`orch daemon\` your own way"
 	exit 0
 fi
-sed 's,/usr/bin/orch,/usr/local/bin/orch,' "$here/orch.service" >/etc/systemd/system/orch.service
+sed -e 's,/usr/bin/orch,/usr/local/bin/orch,' -e 's,/usr/share/doc,/usr/local/share/doc,' "$here/orch.service" >/etc/systemd/system/orch.service
 systemctl daemon-reload
 systemctl enable orch.service
 systemctl restart orch.service

@@ -5,8 +5,8 @@ version: ${PACKAGE_VERSION}
 version_schema: none
 arch: ${ARCH}
 section: admin
-maintainer: orch <https://github.com/orch-dev/orch>
-homepage: https://github.com/orch-dev/orch
+maintainer: The orch authors
+homepage: ${RELEASE_REPOSITORY}
 license: Apache-2.0 AND (GPL-2.0-only OR BSD-2-Clause)
 description: |
   Runs compose files on a cluster of Linux machines.
@@ -29,6 +29,34 @@ contents:
   - {src: packaging/grafana/orch.json, dst: /usr/share/orch/grafana/orch.json}
   - {src: LICENSE, dst: /usr/share/doc/orch/copyright, packager: deb}
   - {src: LICENSE, dst: /usr/share/licenses/orch/LICENSE, packager: rpm}
+  # The manual and the files that it links to, in the layout of the source. share.sh and the archive of a clone read
+  # these lines too: each has a src, then a dst in /usr/share/doc/orch, and no packager. The lines name kinds of
+  # files, because a clone may also hold its user's settings and secrets.
+  - {src: README.md, dst: /usr/share/doc/orch/README.md}
+  - {src: CONTRIBUTING.md, dst: /usr/share/doc/orch/CONTRIBUTING.md}
+  - {src: LICENSE, dst: /usr/share/doc/orch/LICENSE}
+  - {src: docs/*.md, dst: /usr/share/doc/orch/docs/}
+  - {src: docs/*.svg, dst: /usr/share/doc/orch/docs/}
+  - {src: docs/guides/*.md, dst: /usr/share/doc/orch/docs/guides/}
+  - {src: docs/guides/*.png, dst: /usr/share/doc/orch/docs/guides/}
+  - {src: docs/maintainers/*.md, dst: /usr/share/doc/orch/docs/maintainers/}
+  - {src: docs/reference/*.md, dst: /usr/share/doc/orch/docs/reference/}
+  - {src: examples/address-hooks/*.sh, dst: /usr/share/doc/orch/examples/address-hooks/, file_info: {mode: 0o755}}
+  - {src: examples/address-hooks/Dockerfile, dst: /usr/share/doc/orch/examples/address-hooks/Dockerfile}
+  - {src: examples/address-hooks/compose.yaml, dst: /usr/share/doc/orch/examples/address-hooks/compose.yaml}
+  - {src: packaging/prometheus/*.yml, dst: /usr/share/doc/orch/packaging/prometheus/}
+  - {src: packaging/grafana/orch.json, dst: /usr/share/doc/orch/packaging/grafana/orch.json}
+  # rpm removes only the directories that a package lists.
+  - {dst: /usr/share/doc/orch, type: dir, packager: rpm}
+  - {dst: /usr/share/doc/orch/docs, type: dir, packager: rpm}
+  - {dst: /usr/share/doc/orch/docs/guides, type: dir, packager: rpm}
+  - {dst: /usr/share/doc/orch/docs/maintainers, type: dir, packager: rpm}
+  - {dst: /usr/share/doc/orch/docs/reference, type: dir, packager: rpm}
+  - {dst: /usr/share/doc/orch/examples, type: dir, packager: rpm}
+  - {dst: /usr/share/doc/orch/examples/address-hooks, type: dir, packager: rpm}
+  - {dst: /usr/share/doc/orch/packaging, type: dir, packager: rpm}
+  - {dst: /usr/share/doc/orch/packaging/grafana, type: dir, packager: rpm}
+  - {dst: /usr/share/doc/orch/packaging/prometheus, type: dir, packager: rpm}
 
 scripts:
   postinstall: packaging/postinstall.sh

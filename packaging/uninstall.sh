@@ -13,5 +13,5 @@ rm -f /etc/needrestart/conf.d/orch.conf
 share=/usr/local/share
 rm -f /usr/local/bin/orch "$share"/man/man1/orch.1.gz "$share"/man/man1/orch-*.1.gz \
 	"$share/bash-completion/completions/orch" "$share/zsh/site-functions/_orch" "$share/fish/vendor_completions.d/orch.fish"
-rm -rf "$share/orch"
+rm -rf "$share/orch" "$share/doc/orch"
 echo "uninstall: /var/lib/orch and /etc/default/orch stay"

@@ -179,7 +179,7 @@ func printFindings(out io.Writer, findings []doctor.Finding, style okStyle) erro
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\n", f.Node, f.Level, f.Check, f.Found)
 		if f.Do != "" {
-			fmt.Fprintf(t, "\t\t\t  -> %s\n\t\t\t     see %s\n", f.Do, f.See)
+			fmt.Fprintf(t, "\t\t\t  -> %s\n\t\t\t     see %s\n", cli.WithLocalPages(f.Do), cli.WithLocalPages(f.See))
 		}
 	}
 	if err := t.Flush(); err != nil {

@@ -46,7 +46,7 @@ func runRoot(ctx context.Context, root *cobra.Command, args []string) int {
 	if err == nil {
 		return 0
 	}
-	fmt.Fprintln(root.ErrOrStderr(), "orch:", err)
+	fmt.Fprintln(root.ErrOrStderr(), "orch:", cli.WithLocalPages(err.Error()))
 	if failed, ok := errors.AsType[cli.Failure](err); ok {
 		return failed.Status
 	}

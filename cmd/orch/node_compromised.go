@@ -191,7 +191,7 @@ func printBreakInEnd(out io.Writer, b *api.BreakIn) {
 // printList prints a heading with its items, or nothing without items.
 func printList(out io.Writer, heading string, items []string) {
 	if len(items) > 0 {
-		fmt.Fprintf(out, "%s\n  - %s\n", heading, strings.Join(items, "\n  - "))
+		fmt.Fprintf(out, "%s\n  - %s\n", heading, cli.WithLocalPages(strings.Join(items, "\n  - ")))
 	}
 }
 

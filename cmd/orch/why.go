@@ -81,7 +81,7 @@ func printReasons(w io.Writer, indent string, why *api.Why, above []string) {
 			continue
 		}
 		printed = append(printed, r)
-		fmt.Fprintf(w, "%s%s\n", indent, humanize.Indented(r, indent+"  "))
+		fmt.Fprintf(w, "%s%s\n", indent, humanize.Indented(cli.WithLocalPages(r), indent+"  "))
 	}
 	printOpinions(w, indent, why)
 	for _, e := range why.History {

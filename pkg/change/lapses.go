@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/manual"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
@@ -208,7 +209,7 @@ func wayBack(old, next *api.Service, move database.Relocation) string {
 	}
 	switch {
 	case move.From == database.Place{}:
-		return `If an anonymous volume has the old files, they stay on its node: "Files in the wrong place" in the guide to databases says how to copy them`
+		return "If an anonymous volume has the old files, they stay on its node: to copy them, see " + manual.MisplacedFiles.String()
 	case canRollBack:
 		return fmt.Sprintf("The old files stay, and `orch service rollback %s` returns to them", next.Spec.Name)
 	}

@@ -55,6 +55,9 @@ func TestEveryRuleHasAKey(t *testing.T) {
 		if (r.verdict == honoured) != (r.say == "") {
 			t.Errorf("%s: what is said does not fit the verdict", path)
 		}
+		if r.verdict > differs && strings.Contains(r.say, ".md") {
+			t.Errorf("%s: a message has a link that works only inside the manual", path)
+		}
 	}
 	for path := range checks {
 		if r, ok := rules[strings.TrimSuffix(path, ".[]")]; !ok || r.verdict > differs {

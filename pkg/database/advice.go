@@ -3,6 +3,7 @@ package database
 import (
 	"fmt"
 
+	"github.com/orch-dev/orch/internal/manual"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -54,6 +55,6 @@ func (m *Misplaced) Problem(service string) api.Problem {
 	return api.Problem{
 		Kind: api.KindService, Name: service, Code: api.ProblemDatabaseMisplaced,
 		Why: fmt.Sprintf("its database is %s. %s", m.Where(), harm),
-		Do:  fmt.Sprintf("%s, and deploy. That starts an empty database, so first %s: see \"Files in the wrong place\" in the guide to databases", m.Fix(), m.HowToKeep()),
+		Do:  fmt.Sprintf("%s, and deploy. That starts an empty database, so first %s: see %s", m.Fix(), m.HowToKeep(), manual.MisplacedFiles),
 	}
 }

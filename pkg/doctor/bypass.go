@@ -6,12 +6,10 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/manual"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 )
-
-// bansGuide has the recipes for programs that ban clients.
-const bansGuide = "https://github.com/orch-dev/orch/blob/main/docs/reference/bans.md#"
 
 // maxRules limits the rules in one finding.
 const maxRules = 4
@@ -106,9 +104,9 @@ func flowList(ranges []netip.Prefix) string {
 func banAdvice(ban api.BypassedBan) string {
 	switch {
 	case ban.Tool == api.CrowdSec:
-		return "give CrowdSec's bans to orch too: " + bansGuide + "with-crowdsec"
+		return "give CrowdSec's bans to orch too: see " + manual.BansWithCrowdSec.String()
 	case ban.Tool == api.Fail2ban:
-		return "add orch's action to the jail: " + bansGuide + "with-fail2ban"
+		return "add orch's action to the jail: see " + manual.BansWithFail2ban.String()
 	case ban.Count > len(ban.First):
 		return "write the ranges into a file, and run `orch net block - < FILE`"
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/manual"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 )
@@ -40,12 +41,12 @@ type Finding struct {
 const Cluster = "(cluster)"
 
 // seeGrants is the section about the paths that deployers may use.
-const seeGrants = "https://github.com/orch-dev/orch/blob/main/docs/guides/ci.md#grants"
+var seeGrants = manual.Grants.URL()
 
-// onCall is the page for operators, and the constants below are its sections.
-const onCall = "https://github.com/orch-dev/orch/blob/main/docs/on-call.md#"
+// onCall is the page for operators, and the URLs below are its sections.
+var onCall = manual.OnCall.URL() + "#"
 
-const (
+var (
 	seeNoAnswer = onCall + "clients-get-no-answer"
 	seeOneNode  = onCall + "traffic-fails-on-one-node"
 	seeTransfer = onCall + "large-transfers-are-slow"

@@ -13,6 +13,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/orch-dev/orch/internal/manual"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
@@ -157,6 +158,14 @@ func TestLines(t *testing.T) {
 func TestAdvice(t *testing.T) {
 	got, err := execute("advice", "run `orch volume backup <b>` now")
 	if want := "run <code>orch volume backup &lt;b&gt;</code> now"; err != nil || got != want {
+		t.Errorf("got %q, %v; want %q", got, err, want)
+	}
+}
+
+// The web UI serves no manual, so a page in a problem's advice is no link.
+func TestAdviceNamesAPage(t *testing.T) {
+	got, err := execute("advice", "see "+manual.OnCall.String())
+	if want := "see docs/on-call.md in orch&#39;s source"; err != nil || got != want {
 		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }

@@ -57,7 +57,7 @@ var rules = map[string]rule{
 	"pkg/addrset":      {pure: true},
 	"pkg/network":      {pure: true, ours: []string{"pkg/addrset", "pkg/api", "loadbalancer"}},
 	"pkg/outlier":      {pure: true, ours: []string{"pkg/api", "loadbalancer"}},
-	"pkg/database":     {pure: true, ours: []string{"pkg/api"}},
+	"pkg/database":     {pure: true, ours: []string{"internal/manual", "pkg/api"}},
 	"pkg/capacity":     {pure: true, ours: []string{"pkg/api", "pkg/network"}},
 	"pkg/orchestrator": {pure: true, ours: []string{"pkg/api", "pkg/capacity", "pkg/database", "pkg/volume"}},
 	"pkg/pki":          {pure: true, ours: []string{"pkg/api"}},
@@ -65,12 +65,12 @@ var rules = map[string]rule{
 	"pkg/seal":         {pure: true},
 	"pkg/acme/certs":   {pure: true, ours: []string{"pkg/api"}},
 	"pkg/backup":       {pure: true, ours: []string{"pkg/api", "pkg/seal"}},
-	"pkg/doctor":       {pure: true, ours: []string{"internal/hostneeds", "pkg/api", "pkg/overview"}},
+	"pkg/doctor":       {pure: true, ours: []string{"internal/manual", "internal/hostneeds", "pkg/api", "pkg/overview"}},
 	"pkg/overview":     {pure: true, ours: []string{"pkg/api"}},
 	"pkg/volume":       {pure: true, ours: []string{"pkg/api"}},
 	"pkg/find":         {pure: true, ours: []string{"pkg/api"}},
 	// Planners that run other planners.
-	"pkg/change":    {pure: true, ours: []string{"pkg/api", "pkg/capacity", "pkg/database", "pkg/find", "pkg/ipam", "pkg/network", "pkg/orchestrator", "pkg/reconcile", "pkg/scheduler", "pkg/volume", "consensus/store"}},
+	"pkg/change":    {pure: true, ours: []string{"internal/manual", "pkg/api", "pkg/capacity", "pkg/database", "pkg/find", "pkg/ipam", "pkg/network", "pkg/orchestrator", "pkg/reconcile", "pkg/scheduler", "pkg/volume", "consensus/store"}},
 	"pkg/reconcile": {pure: true, ours: []string{"pkg/api", "pkg/ipam", "pkg/orchestrator", "pkg/scheduler"}},
 	"pkg/reboot":    {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/database", "pkg/find", "pkg/orchestrator", "pkg/volume"}},
 	"pkg/risk":      {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/database", "pkg/find", "pkg/network", "pkg/overview", "pkg/reboot", "pkg/scheduler", "pkg/volume"}},
@@ -78,6 +78,8 @@ var rules = map[string]rule{
 	"pkg/sizing":    {pure: true},
 	// The daemon and the command line share these rules.
 	"internal/hostneeds": {pure: true},
+	// Names the pages of the manual in messages.
+	"internal/manual": {pure: true},
 	// Translates to the types of Docker's API.
 	"pkg/dockerview": {pure: true, ours: []string{"pkg/api"}, outside: []string{"github.com/moby/moby/api"}},
 	"pkg/dockerspec": {pure: true, ours: []string{"pkg/api", "pkg/compose", "pkg/dockerview"}, outside: []string{"github.com/moby/moby/api", "github.com/distribution/reference"}},
@@ -92,7 +94,7 @@ var rules = map[string]rule{
 
 	// Adapters.
 	"bpf":            {outside: []string{"github.com/cilium/ebpf"}},
-	"consensus":      {ours: []string{"pkg/api", "pkg/seal", "consensus/store"}, outside: []string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-wal", "go.etcd.io/bbolt", "github.com/hashicorp/go-hclog"}},
+	"consensus":      {ours: []string{"internal/manual", "pkg/api", "pkg/seal", "consensus/store"}, outside: []string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-wal", "go.etcd.io/bbolt", "github.com/hashicorp/go-hclog"}},
 	"pkg/dataplane":  {ours: []string{"pkg/api", "bpf", "loadbalancer", "pkg/atomicfile", "pkg/dataplane/pins"}, outside: []string{"github.com/cilium/ebpf", "github.com/vishvananda/netlink", "github.com/safchain/ethtool"}},
 	"pkg/dns":        {ours: []string{"pkg/api", "pkg/input"}, outside: []string{"github.com/miekg/dns"}},
 	"pkg/door":       {ours: []string{"pkg/api", "loadbalancer", "pkg/ballast", "pkg/outlier", "pkg/addrset", "pkg/door/http1", "pkg/door/wire"}, outside: []string{"github.com/klauspost/compress", "github.com/pires/go-proxyproto", "github.com/quic-go/quic-go", "github.com/tg123/go-htpasswd"}},
@@ -165,7 +167,7 @@ var rules = map[string]rule{
 	"pkg/control/resources":        {ours: feature()},
 	"pkg/control/services":         {ours: feature("pkg/control/images", "pkg/control/internal/pace", "pkg/overview", "pkg/reboot"), outside: []string{"github.com/docker/go-units"}},
 	"pkg/control/settings":         {ours: feature("pkg/backup", "pkg/leader", "pkg/seal")},
-	"pkg/control/internal/breakin": {ours: feature("pkg/control/members", "pkg/leader")},
+	"pkg/control/internal/breakin": {ours: feature("internal/manual", "pkg/control/members", "pkg/leader")},
 	"pkg/control/internal/pace":    {pure: true},
 	"pkg/control/internal/fixture": {pure: true, ours: []string{"pkg/api"}},
 
@@ -181,7 +183,7 @@ var rules = map[string]rule{
 	"pkg/feature/frontdoor":    {ours: feature("pkg/acme", "pkg/addrset", "consensus/store"), outside: []string{"github.com/docker/go-units"}},
 	"pkg/feature/imagegc":      {ours: feature(), outside: []string{"github.com/distribution/reference"}},
 	"pkg/feature/judge":        {ours: feature("pkg/overview")},
-	"pkg/feature/mirrors":      {ours: feature("pkg/mirror", "pkg/overview", "pkg/reboot", "pkg/risk", "pkg/tree")},
+	"pkg/feature/mirrors":      {ours: feature("internal/manual", "pkg/mirror", "pkg/overview", "pkg/reboot", "pkg/risk", "pkg/tree")},
 	"pkg/feature/netrules":     {ours: feature("pkg/addrset")},
 	"pkg/feature/notify":       {ours: feature("pkg/feature/notify/news", "pkg/feature/notify/send", "pkg/overview", "pkg/reboot")},
 	"pkg/feature/notify/news":  {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/doctor", "pkg/overview", "pkg/plain"}},
@@ -230,7 +232,7 @@ var rules = map[string]rule{
 	"cmd/orch/internal/attach":     {ours: append(commandLine("cli", "terminal"), "pkg/api", "pkg/resume", "pkg/rpc"), outside: []string{"github.com/spf13", "golang.org/x/term"}},
 	"cmd/orch/internal/atomicfile": {},
 	"cmd/orch/internal/building":   {ours: append(commandLine("cli", "retry", "terminal"), "pkg/api", "pkg/compose", "pkg/docker/builds", "pkg/docker/images", "pkg/resume", "pkg/rpc"), outside: []string{"github.com/spf13"}},
-	"cmd/orch/internal/cli":        {ours: append(commandLine("cliflag", "contexts", "retry", "templates", "terminal"), "pkg/api", "pkg/compose", "pkg/input", "pkg/rpc"), outside: []string{"github.com/spf13"}},
+	"cmd/orch/internal/cli":        {ours: append(commandLine("cliflag", "contexts", "retry", "templates", "terminal"), "internal/manual", "pkg/api", "pkg/compose", "pkg/input", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/cliflag":    {outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/clitest":    {ours: []string{"pkg/api", "pkg/overview", "pkg/pki", "pkg/rpc"}},
 	"cmd/orch/internal/contexts":   {ours: append(commandLine("humanize", "remote"), "pkg/api", "pkg/input", "pkg/pki", "pkg/rpc"), outside: []string{"github.com/gofrs/flock"}},
@@ -244,7 +246,7 @@ var rules = map[string]rule{
 	"cmd/orch/internal/logs":       {ours: append(commandLine("cli", "cliflag", "retry", "terminal"), "pkg/api", "pkg/plain", "pkg/resume", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/jobcmd":     {ours: append(commandLine("cli", "filter", "fit", "humanize", "logs", "retry", "table"), "pkg/api", "pkg/overview", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/notifycmd":  {ours: append(commandLine("cli", "filter", "fit", "humanize", "table", "terminal"), "pkg/api"), outside: []string{"github.com/spf13"}},
-	"cmd/orch/internal/packages":   {ours: commandLine("remote")},
+	"cmd/orch/internal/packages":   {ours: append(commandLine("remote"), "internal/manual")},
 	"cmd/orch/internal/remote":     {ours: []string{"pkg/plain"}, outside: []string{"golang.org/x/term"}},
 	"cmd/orch/internal/retry":      {ours: []string{"pkg/api"}},
 	"cmd/orch/internal/setup":      {ours: append(commandLine("cli", "contexts", "humanize", "packages", "remote", "retry"), "pkg/api", "pkg/doctor", "pkg/input", "pkg/ipam", "pkg/pki", "pkg/sizing", "internal/hostneeds"), outside: []string{"github.com/spf13"}},
@@ -254,7 +256,7 @@ var rules = map[string]rule{
 	"cmd/orch/internal/templates":  {ours: append(commandLine("fit"), "pkg/dockerview")},
 	"cmd/orch/internal/terminal":   {ours: append(commandLine(), "pkg/plain"), outside: []string{"golang.org/x/term"}},
 	"cmd/orch/internal/top":        {ours: append(commandLine("cli", "fit", "retry", "table", "terminal"), "pkg/api", "pkg/overview", "pkg/resume", "pkg/rpc"), outside: []string{"github.com/spf13", "golang.org/x/term"}},
-	"cmd/orch/internal/upgrade":    {ours: append(commandLine("humanize", "packages", "remote", "retry"), "pkg/api", "pkg/firewall/ruleset", "pkg/overview", "pkg/plain", "pkg/rpc"), outside: []string{"golang.org/x/sync"}},
+	"cmd/orch/internal/upgrade":    {ours: append(commandLine("humanize", "packages", "remote", "retry"), "internal/manual", "pkg/api", "pkg/firewall/ruleset", "pkg/overview", "pkg/plain", "pkg/rpc"), outside: []string{"golang.org/x/sync"}},
 	"cmd/orch/internal/volumecmd":  {ours: append(commandLine("cli", "cliflag", "converge", "filter", "fit", "humanize", "inspect", "retry", "table", "templates", "terminal"), "pkg/api", "pkg/input", "pkg/overview", "pkg/plain", "pkg/rpc"), outside: []string{"github.com/spf13", "golang.org/x/crypto/ssh"}},
 
 	// The move from a Docker Swarm.

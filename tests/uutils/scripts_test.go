@@ -30,9 +30,9 @@ func TestScripts(t *testing.T) {
 	}
 	for _, c := range []struct{ name, script, want string }{
 		{"install twice, and uninstall", `for round in 1 2; do sh "$0/packaging/install.sh" ./orch >/dev/null; done
-cd /usr/local; stat -c '%a %n' bin/orch /etc/default/orch share/man/man1/orch.1.gz share/orch/grafana/orch.json
+cd /usr/local; stat -c '%a %n' bin/orch /etc/default/orch share/man/man1/orch.1.gz share/orch/grafana/orch.json share/doc/orch/docs/on-call.md
 sh "$0/packaging/uninstall.sh" >/dev/null; find . -type f`,
-			"755 bin/orch\n644 /etc/default/orch\n644 share/man/man1/orch.1.gz\n644 share/orch/grafana/orch.json\n"},
+			"755 bin/orch\n644 /etc/default/orch\n644 share/man/man1/orch.1.gz\n644 share/orch/grafana/orch.json\n644 share/doc/orch/docs/on-call.md\n"},
 		{"remove and purge", `mkdir -p /var/lib/orch/mirrors/kept /var/lib/orch/raft/log /run/orch; touch /var/lib/orch/node.json /run/orch/docker.sock
 sh "$0/packaging/postinstall.sh"; sh "$0/packaging/preremove.sh" remove; ls /run/orch; sh "$0/packaging/postremove.sh" purge
 find /var/lib/orch; [ ! -e /run/orch ]`,

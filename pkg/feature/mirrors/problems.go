@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orch-dev/orch/internal/manual"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/overview"
@@ -164,7 +165,7 @@ func (g *group) whyFailed(m *api.Mirror) (why, do string) {
 	if m.Current && !g.secondIsRemoved(m) {
 		why += ". The current copy on " + m.Second.Hostname + " has failed too, and is tried each minute: " + m.Faults[m.Second.Node].Why
 	}
-	return why, "fix that, and orch tries again. Or rescue the files from its image (docs/reference/mirrors.md, \"Without orch\"), or " + g.restoreOrForget(m.Volume)
+	return why, "fix that, and orch tries again. Or rescue the files from its image (see " + manual.MirrorWithoutOrch.String() + "), or " + g.restoreOrForget(m.Volume)
 }
 
 func (g *group) whyLost(m *api.Mirror) (why, do string) {

@@ -80,7 +80,7 @@ func NewEachCommand(use, short, takes string, do func(cmd *cobra.Command, arg st
 // PrintWarnings prints each warning to standard error.
 func PrintWarnings[T any](cmd *cobra.Command, warnings []T) {
 	for _, w := range warnings {
-		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", w)
+		fmt.Fprintln(cmd.ErrOrStderr(), "warning:", WithLocalPages(fmt.Sprint(w)))
 	}
 }
 

@@ -66,7 +66,7 @@ func warningsOf(answers *api.Answers[api.Bypassed]) (warnings []string) {
 			add(a.Hostname, notRead(a.Answer.Error))
 		}
 		for _, f := range doctor.Bypassed(a.Answer) {
-			add(a.Hostname, "in orch, "+f.Found+". What to do: "+f.Do)
+			add(a.Hostname, "in orch, "+f.Found+". What to do: "+cli.WithLocalPages(f.Do))
 		}
 	}
 	for _, text := range texts {

@@ -24,6 +24,8 @@ var (
 	releaseLine = regexp.MustCompile(`(?m)^const release = "([\d.]+)"`)
 	// generatedFile matches the man pages and completions in nfpm.yaml. Only a program for Linux can write them.
 	generatedFile = regexp.MustCompile(`(?m)^.*src: dist/share/.*\n`)
+	// manualFiles matches a line of nfpm.yaml with files of the manual, and captures their pattern.
+	manualFiles = regexp.MustCompile(`\{src: ([^,]+), dst: /usr/share/doc/orch/`)
 )
 
 // clone is a copy of orch's source. It builds packages with Go alone, on any system and for any architecture.
@@ -97,12 +99,12 @@ func (c *clone) build(ctx context.Context, f File) ([]byte, error) {
 		return nil, err
 	}
 	if f.Format == Tar {
-		return c.archive(program)
+		return c.archive(program, string(config))
 	}
 	if err := os.WriteFile(configFile, generatedFile.ReplaceAll(config, nil), 0o600); err != nil {
 		return nil, err
 	}
-	_, err = c.run(ctx, []string{"GOOS=", "GOARCH=", "ARCH=" + f.Arch, "PACKAGE_VERSION=" + c.version, "PROGRAM=" + filepath.ToSlash(program)},
+	_, err = c.run(ctx, []string{"GOOS=", "GOARCH=", "RELEASE_REPOSITORY=", "ARCH=" + f.Arch, "PACKAGE_VERSION=" + c.version, "PROGRAM=" + filepath.ToSlash(program)},
 		"go", "run", nfpm, "package", "--config", configFile, "--packager", string(f.Format), "--target", target)
 	if err != nil {
 		return nil, err
@@ -110,8 +112,30 @@ func (c *clone) build(ctx context.Context, f File) ([]byte, error) {
 	return os.ReadFile(target)
 }
 
-// archive packs the program and the directory packaging, whose install.sh writes man pages and completions on the machine.
-func (c *clone) archive(program string) ([]byte, error) {
+// manual returns the files that a text of nfpm.yaml puts into /usr/share/doc/orch, as paths from the clone's root.
+func (c *clone) manual(config string) ([]string, error) {
+	var files []string
+	for line := range strings.Lines(config) {
+		match := manualFiles.FindStringSubmatch(line)
+		if match == nil || strings.Contains(line, "packager:") {
+			continue
+		}
+		found, err := fs.Glob(os.DirFS(c.dir), match[1])
+		if err != nil {
+			return nil, fmt.Errorf("list the manual's files %s: %w", match[1], err)
+		}
+		files = append(files, found...)
+	}
+	return files, nil
+}
+
+// archive packs the program, the manual and the directory packaging, whose install.sh writes man pages and completions
+// on the machine. config is the text of nfpm.yaml.
+func (c *clone) archive(program, config string) ([]byte, error) {
+	pages, err := c.manual(config)
+	if err != nil {
+		return nil, err
+	}
 	var packed bytes.Buffer
 	zipped := gzip.NewWriter(&packed)
 	files := tar.NewWriter(zipped)
@@ -125,8 +149,13 @@ func (c *clone) archive(program string) ([]byte, error) {
 		}
 		return err
 	}
+	for _, name := range pages {
+		if err := add("manual/"+name, filepath.Join(c.dir, name)); err != nil {
+			return nil, err
+		}
+	}
 	dir := filepath.Join(c.dir, "packaging")
-	err := fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
+	err = fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}

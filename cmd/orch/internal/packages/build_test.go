@@ -20,6 +20,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/orch-dev/orch/internal/manual"
 	"github.com/orch-dev/orch/tests/need"
 )
 
@@ -42,8 +43,9 @@ func shell(t *testing.T, script string, input []byte) []byte {
 func enterClone(t *testing.T) string {
 	need.Program(t, "git")
 	dir := t.TempDir()
-	commit := shell(t, `cd `+repositoryRoot+`; cp -r packaging LICENSE `+dir+`; cd `+dir+`
-		mkdir -p cmd/orch examples
+	commit := shell(t, `cd `+repositoryRoot+`; cp -r packaging docs examples LICENSE README.md CONTRIBUTING.md `+dir+`; cd `+dir+`
+		mkdir -p cmd/orch
+		echo TOKEN=secret >examples/address-hooks/.env
 		echo 'module example.com/orch' >go.mod
 		printf 'package main\nconst release = "0.9"\nvar commit string\nfunc main() { println(commit) }\n' >cmd/orch/version.go
 		find . -type f -exec chmod 666 {} +
@@ -111,7 +113,8 @@ func TestBuildInClone(t *testing.T) {
 	}
 	modes, program := unpack(t, bytes.NewReader(shell(t, "dpkg-deb --fsys-tarfile /dev/stdin", deb)))
 	for name, mode := range modes {
-		if name != "usr/bin/orch" && mode != 0o644 || name == "usr/bin/orch" && mode != 0o755 {
+		isProgram := name == "usr/bin/orch" || path.Ext(name) == ".sh"
+		if (!isProgram && mode != 0o644) || (isProgram && mode != 0o755) {
 			t.Errorf("%s has the mode %o", name, mode)
 		}
 	}
@@ -121,6 +124,12 @@ func TestBuildInClone(t *testing.T) {
 	if modes["usr/lib/systemd/system/orch.service"] == 0 || modes["usr/share/orch/prometheus/orch-rules.yml"] == 0 || modes["etc/needrestart/conf.d/orch.conf"] == 0 {
 		t.Errorf("the .deb has only %v", modes)
 	}
+	t.Chdir("..")
+	checkManual(t, extract(t, "dpkg-deb -x /dev/stdin .", deb)+"/usr")
+	if !bytes.Contains(rpm, []byte("/usr/share/doc/orch/docs/guides/\x00")) || !bytes.Contains(rpm, []byte("\x00on-call.md\x00")) {
+		t.Error("the .rpm does not list the manual")
+	}
+	checkManual(t, extract(t, fakeOrch+"tar -xz; sh orch/share.sh ./fake share", archive))
 	if !bytes.HasPrefix(rpm, []byte("\xed\xab\xee\xdb")) || !bytes.Contains(rpm, []byte("aarch64")) {
 		t.Error("the .rpm is none for aarch64")
 	}
@@ -177,8 +186,8 @@ func TestRelease(t *testing.T) {
 	})
 	server := httptest.NewServer(mux)
 	defer server.Close()
-	repository = server.URL + "/me/fork"
-	defer func() { repository = "" }()
+	manual.Repository = server.URL + "/me/fork"
+	defer func() { manual.Repository = "" }()
 	for version, wantErr := range map[string]string{"0.3+abc": "", "0.4": "differs from SHA256SUMS", "0.5": "need checksums"} {
 		var f *File
 		s, err := Open(t.Context(), "", version, io.Discard)
@@ -199,7 +208,7 @@ func TestWorkflowSetsRepository(t *testing.T) {
 	need.Program(t, "make")
 	t.Chdir(repositoryRoot)
 	const environment = "export MAKEFLAGS= GITHUB_SERVER_URL=https://forge.example GITHUB_REPOSITORY=me/fork; "
-	variable := "-X " + reflect.TypeFor[File]().PkgPath() + ".repository="
+	variable := "-X " + reflect.TypeFor[manual.Page]().PkgPath() + ".Repository="
 	for script, want := range map[string]string{
 		`eval "make -n $(sed -n 's/.*run: make dist/dist/p' .github/workflows/release.yml)"`: variable + "https://forge.example/me/fork'",
 		"make -n dist": variable + "'",

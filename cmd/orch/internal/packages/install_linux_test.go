@@ -41,3 +41,26 @@ func TestUpload(t *testing.T) {
 		t.Errorf("%d of %d bytes have arrived: %v", len(got), len(file.Content), err)
 	}
 }
+
+// install.sh installs the manual and drops the pages of another version. The unit names an installed page. uninstall.sh leaves no file.
+func TestInstallManual(t *testing.T) {
+	need.Root(t)
+	enterClone(t)
+	t.Chdir("..")
+	// The scripts see empty directories, a shell with the name systemd, and a systemctl that does nothing.
+	const script = `for dir in /usr/local /etc /run; do mount -t tmpfs tmpfs $dir; done
+		mkdir -p tools /etc/systemd/system; ln -s /bin/true tools/systemctl; PATH=$PWD/tools:$PATH
+		install -D /dev/null /usr/local/share/doc/orch/stale.md
+		umask 077
+		sh packaging/install.sh ./fake >/dev/null
+		find /usr/local/share/doc/orch -name stale.md -o ! -perm -o=r
+		page=$(sed -n 's/^Documentation=file://p' /etc/systemd/system/orch.service)
+		[ -f "/usr/local/${page#/usr/local/}" ] || echo "the unit's page $page"
+		cp -a /usr/local installed
+		sh packaging/uninstall.sh >/dev/null
+		find /usr/local -type f -o -name orch`
+	if wrong := shell(t, fakeOrch+"ln -s /bin/sh systemd; unshare --mount --pid --fork --mount-proc ./systemd -e", []byte(script)); len(wrong) > 0 {
+		t.Errorf("these files are missing, stale, unreadable or left behind:\n%s", wrong)
+	}
+	checkManual(t, "installed")
+}

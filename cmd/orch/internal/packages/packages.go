@@ -14,6 +14,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/orch-dev/orch/internal/manual"
 )
 
 // Format is a kind of package.
@@ -29,10 +31,6 @@ const sumsFile = "SHA256SUMS"
 
 // FlagUsage describes --package.
 const FlagUsage = "file, directory or URL, the `location` of orch's packages (default: ./dist if it has packages; else a release downloads them, and another orch builds them in its clone)"
-
-// repository is the URL of the repository on GitHub that has built this release. The workflow release sets it through
-// the linker. It is empty in all other builds.
-var repository string
 
 // File is a package. Its content is in memory, so that the checked bytes are the installed ones.
 type File struct {
@@ -102,11 +100,11 @@ func Open(ctx context.Context, location, version string, progress io.Writer) (*S
 	if s, err := openPath("dist"); err == nil {
 		return s, nil
 	}
-	if repository == "" {
+	if manual.Repository == "" {
 		return openClone(ctx, progress)
 	}
 	release, _, _ := strings.Cut(version, "+")
-	s, err := openURL(ctx, repository+"/releases/download/v"+release)
+	s, err := openURL(ctx, manual.Repository+"/releases/download/v"+release)
 	if err != nil {
 		return nil, fmt.Errorf("%w; name other packages with --package, or build them with `make dist`", err)
 	}

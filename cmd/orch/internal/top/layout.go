@@ -9,6 +9,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/fit"
 	"github.com/orch-dev/orch/cmd/orch/internal/terminal"
 	"github.com/orch-dev/orch/pkg/api"
@@ -95,7 +96,7 @@ func problemLines(problems []overview.Problem) (lines []topLine) {
 	for _, p := range problems {
 		lines = append(lines, topLine{fmt.Sprintf("%s %s: %s", p.Name, p.State, p.Why), styleBold})
 		if p.Do != "" {
-			lines = append(lines, topLine{text: "  -> " + p.Do})
+			lines = append(lines, topLine{text: "  -> " + cli.WithLocalPages(p.Do)})
 		}
 	}
 	if len(lines) == 0 {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/packages"
+	"github.com/orch-dev/orch/internal/manual"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -69,7 +70,7 @@ func NewPlan(nodes []api.NodeEntry, lease time.Duration, targets map[api.NodeID]
 		switch running := n.Info.OrchVersion; {
 		case wanted.Holds(running):
 		case slices.Compare(release(p.Version), release(running)) < 0 || slices.Compare(release(p.Version), firstRelease) < 0:
-			refusals = append(refusals, fmt.Errorf("node %s runs %s, and the older version %s may not read the cluster's state: to go back, install it by hand (see the guide Upgrade)", n.Hostname, running, p.Version))
+			refusals = append(refusals, fmt.Errorf("node %s runs %s, and the older version %s may not read the cluster's state: to go back, install it by hand (see %s)", n.Hostname, running, p.Version, manual.GoingBack))
 		case !reached:
 			unreached = append(unreached, fmt.Sprintf("%s (%s)", n.Hostname, n.Addr))
 		default:
@@ -96,7 +97,8 @@ func (p *Plan) WayBack(own string) string {
 	}
 	switch ends := api.EndsWayBack(managers); {
 	case slices.Compare(release(p.Version), release(own)) > 0:
-		return "The packages are newer than this program. The guide Upgrade of version " + p.Version + " says when the way back ends."
+		// The installed manual is too old for this.
+		return "The packages are newer than this program. In the manual of version " + p.Version + ", " + manual.GoingBack.File() + " says when the way back ends."
 	case len(ends) > 0:
 		return "You can go back to the present version until the cluster has one of these:\n  " + strings.Join(ends, "\n  ")
 	}

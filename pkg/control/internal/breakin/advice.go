@@ -6,11 +6,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/manual"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-const replaceExternalCA = "The external CA still signs for the intruder's certificate, and orch cannot replace it. Set up a new CA, and run " +
-	"`orch ca rotate --grace 0s --external-ca URL --ca-cert FILE --cross-cert FILE` (see docs/guides/external-ca.md)"
+var replaceExternalCA = "The external CA still signs for the intruder's certificate, and orch cannot replace it. Set up a new CA, and run " +
+	"`orch ca rotate --grace 0s --external-ca URL --ca-cert FILE --cross-cert FILE` (see " + manual.ExternalCA.String() + ")"
 
 // problems returns the break-ins that lack a step.
 func problems(snap *api.Snapshot, _ time.Time) (found []api.Problem) {
