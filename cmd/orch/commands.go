@@ -7,21 +7,40 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/addresscmd"
+	"github.com/orch-dev/orch/cmd/orch/internal/cacmd"
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
+	"github.com/orch-dev/orch/cmd/orch/internal/clustercmd"
+	"github.com/orch-dev/orch/cmd/orch/internal/contextcmd"
+	"github.com/orch-dev/orch/cmd/orch/internal/doctorcmd"
+	"github.com/orch-dev/orch/cmd/orch/internal/eventscmd"
 	"github.com/orch-dev/orch/cmd/orch/internal/httpcmd"
+	"github.com/orch-dev/orch/cmd/orch/internal/imagecmd"
+	"github.com/orch-dev/orch/cmd/orch/internal/inspectcmd"
 	"github.com/orch-dev/orch/cmd/orch/internal/jobcmd"
+	"github.com/orch-dev/orch/cmd/orch/internal/labcmd"
+	"github.com/orch-dev/orch/cmd/orch/internal/netcmd"
+	"github.com/orch-dev/orch/cmd/orch/internal/networkcmd"
+	"github.com/orch-dev/orch/cmd/orch/internal/nodecmd"
 	"github.com/orch-dev/orch/cmd/orch/internal/notifycmd"
 	"github.com/orch-dev/orch/cmd/orch/internal/riskcmd"
+	"github.com/orch-dev/orch/cmd/orch/internal/secretcmd"
+	"github.com/orch-dev/orch/cmd/orch/internal/servicecmd"
+	"github.com/orch-dev/orch/cmd/orch/internal/stackcmd"
+	"github.com/orch-dev/orch/cmd/orch/internal/taskcmd"
 	"github.com/orch-dev/orch/cmd/orch/internal/top"
+	"github.com/orch-dev/orch/cmd/orch/internal/uicmd"
+	"github.com/orch-dev/orch/cmd/orch/internal/usercmd"
 	"github.com/orch-dev/orch/cmd/orch/internal/volumecmd"
+	"github.com/orch-dev/orch/cmd/orch/internal/whycmd"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
 // To add a command:
 //
-//  1. Write newXCommand in the file named after the command: `orch node` is in node.go,
-//     `orch cluster backup` in cluster_backup.go. user.go is a short example.
-//  2. Add it to the list in newCommands, or to its group's cli.NewGroup.
+//  1. Write it in the package of its group: `orch node` is in internal/nodecmd, and `orch cluster backup`
+//     in internal/clustercmd/backup.go. internal/usercmd is a short example. A new group is a new
+//     package, with a line in tests/deps.
+//  2. Add it to its group's cli.NewGroup, or a new group to the list in newCommands.
 //     The words for arguments in Use select what the shell completes: see complete.go.
 //  3. Run `go generate ./cmd/orch`, which writes docs/commands.md.
 //  4. Classify it in contract_test.go. cli.Plan, cli.WithTimeout and cli.AskFirst give it the flags
@@ -29,10 +48,10 @@ import (
 //  5. If no procedure of the daemon does what the command needs, add one: see the top of
 //     pkg/api/procedures.go.
 //
-// Commands are made of the packages in internal/. A command calls the daemon with cli.Call, lists with
+// The other packages in internal/ are libraries. A command calls the daemon with cli.Call, lists with
 // table.NewListCommand, shows details with inspect.NewCommand, and acts on each argument with
 // cli.NewEachCommand. It waits with package converge until services run, and with cli.Follow for
-// anything else. A feature with many commands is a package of its own, such as httpcmd.
+// anything else. Its tests run command lines with package cmdtest.
 
 //go:generate go test . -run ^(TestCommandsPage|TestDockerPage|TestSettingsFile)$ -update
 
@@ -41,16 +60,15 @@ func newRootCommand() *cobra.Command { return newCommands(&cli.Daemon{LocalSocke
 
 // newCommands is newRootCommand for a daemon.
 func newCommands(c *cli.Daemon) *cobra.Command {
-	root := cli.NewGroup("orch", "Run compose files on a cluster of Linux machines", "")
+	root := cli.NewRoot(c)
+	root.Short = "Run compose files on a cluster of Linux machines"
 	root.Example = `  orch daemon                              # on every machine, usually run by systemd
   orch init                                # on the first machine
   orch join TOKEN@HOST:PORT                # on the others; orch init prints the token
   orch deploy -c compose.yaml blog
   orch lab up                              # or try a cluster on this machine alone`
-	root.Version, root.SilenceUsage, root.SilenceErrors = version, true, true
-	root.SetFlagErrorFunc(cli.FlagError)
+	root.Version = version
 	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), "Flags.FlagUsages", "Flags.FlagUsagesWrapped 100"))
-	c.Define(root)
 
 	add := func(group, title string, commands ...*cobra.Command) {
 		root.AddGroup(&cobra.Group{ID: group, Title: title + ":"})
@@ -60,20 +78,60 @@ func newCommands(c *cli.Daemon) *cobra.Command {
 		}
 	}
 	add("services", "Stacks and services",
-		newDeployCommand(c), newStackCommand(c), newServiceCommand(c), newRestartCommand(c), jobcmd.NewCommand(c), httpcmd.NewCommand(c), addresscmd.NewCommand(c), newNetworkCommand(c), volumecmd.NewCommand(c),
-		newImageCommand(c), newFileCommand(c, api.ClassSecret), newFileCommand(c, api.ClassConfig), newRebalanceCommand(c))
+		stackcmd.NewDeployCommand(c),
+		stackcmd.NewCommand(c),
+		servicecmd.NewCommand(c),
+		servicecmd.NewRestartCommand(c),
+		jobcmd.NewCommand(c),
+		httpcmd.NewCommand(c),
+		addresscmd.NewCommand(c),
+		networkcmd.NewCommand(c),
+		volumecmd.NewCommand(c),
+		imagecmd.NewCommand(c),
+		secretcmd.NewCommand(c, api.ClassSecret),
+		secretcmd.NewCommand(c, api.ClassConfig),
+		servicecmd.NewRebalanceCommand(c),
+	)
 	add("tasks", "Running tasks",
-		newExecCommand(c), newRunCommand(c), newCopyCommand(c), newPortForwardCommand(c))
+		taskcmd.NewExecCommand(c),
+		taskcmd.NewRunCommand(c),
+		taskcmd.NewCopyCommand(c),
+		taskcmd.NewPortForwardCommand(c),
+	)
 	add("cluster", "Cluster and nodes",
-		newInitCommand(c), newJoinCommand(c), newJoinTokenCommand(c), newLeaveCommand(c), newInfoCommand(c), newNodeCommand(c),
-		newClusterCommand(c), newAuthorityCommand(c), newUnlockCommand(c), newUnlockKeyCommand(c))
+		clustercmd.NewInitCommand(c),
+		clustercmd.NewJoinCommand(c),
+		clustercmd.NewJoinTokenCommand(c),
+		clustercmd.NewLeaveCommand(c),
+		clustercmd.NewInfoCommand(c),
+		nodecmd.NewCommand(c),
+		clustercmd.NewCommand(c, version),
+		cacmd.NewCommand(c),
+		clustercmd.NewUnlockCommand(c),
+		clustercmd.NewUnlockKeyCommand(c),
+	)
 	add("access", "Access from other machines",
-		newUserCommand(c), newContextCommand(c))
+		usercmd.NewCommand(c),
+		contextcmd.NewCommand(c),
+	)
 	add("diagnosis", "Troubleshooting",
-		newUICommand(c), top.NewCommand(c), newWhyCommand(c), newInspectAnyCommand(c), newEventsCommand(c), notifycmd.NewCommand(c), newDoctorCommand(c), riskcmd.NewCommand(c, withSelf), newNetCommand(c))
+		uicmd.NewCommand(c),
+		top.NewCommand(c),
+		whycmd.NewCommand(c),
+		inspectcmd.NewCommand(c),
+		eventscmd.NewCommand(c),
+		notifycmd.NewCommand(c),
+		doctorcmd.NewCommand(c),
+		riskcmd.NewCommand(c),
+		netcmd.NewCommand(c),
+	)
 	completeArguments(root, c) // of these commands: those below are about this machine, not the cluster
 	add("other", "Other",
-		newDaemonCommand(), newMigrateCommand(c), newLabCommand(), newVersionCommand())
+		newDaemonCommand(),
+		newMigrateCommand(c),
+		labcmd.NewCommand(),
+		newVersionCommand(),
+	)
 	addHiddenCommands(root)
 	root.AddCommand(newManCommand())
 	if runtime.GOOS != "linux" {

@@ -37,7 +37,7 @@ var existing = map[string]func(cmd *cobra.Command, c *cli.Daemon) ([]string, err
 	"SECRET":  existingFiles(api.ClassSecret),
 	"CONFIG":  existingFiles(api.ClassConfig),
 	"VOLUME": func(cmd *cobra.Command, c *cli.Daemon) (names []string, _ error) {
-		list, err := nodes(cmd, c)
+		list, err := cli.Nodes(cmd, c)
 		for _, n := range list {
 			names = append(append(names, n.Info.Volumes...), n.Info.SharedVolumes...)
 		}

@@ -1,20 +1,14 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
-	"net/netip"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -22,6 +16,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/clitest"
+	"github.com/orch-dev/orch/cmd/orch/internal/cmdtest"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -155,149 +150,14 @@ func TestEveryCommandKeepsTheContract(t *testing.T) {
 	}
 }
 
-// fakeCluster is a daemon, an ssh and a directory with which each command of dutiful would change something.
-type fakeCluster struct {
-	answers sync.Map // by procedure; a drainLeader or an empty answer serves the others
-	writes  atomic.Int32
-	dir     string
-}
-
-// never is the answer of a call that does not end.
-type never struct{}
-
-// fakeSSH runs nothing. It answers each script with the file that is named like the destination, and stays silent
-// without that file.
-const fakeSSH = `#!/bin/sh
-[ "$1" = -G ] && exit
-for arg; do facts=$loop; loop=$arg; done
-facts=$(dirname "$0")/$facts
-marker=$(echo "$loop" | cut -d' ' -f4)
-answer() { [ -e "$facts" ] && { echo "$marker 0"; echo "$marker" >&2; }; }
-answer
-while read -r request; do
-	case $request in *'echo root'*) echo root ;; *) sed "s/NOW/$(date +%s)/" "$facts" ;; esac
-	answer
-done
-`
-
-const newMachine = `identity boot
-hostname new
-uname Linux 6.12.0 x86_64
-distribution debian Debian 13
-systemd
-program apt-get /usr/bin/apt-get
-address 192.0.2.2/24 eth0
-free 9000000
-time NOW
-`
-
-// reset restores the answers, and forgets the writes. A new cluster would take longer.
-func (f *fakeCluster) reset() {
-	f.writes.Store(0)
-	f.answers.Clear()
-	f.setNode("0.4", true)
-	changed := api.Plan{Services: []api.PlannedService{{Name: "web", Action: api.ActionUpdated}}}
-	unused := api.VolumeList{Volumes: []api.VolumeEntry{copyOn("n1", "unused", api.CopyCurrent)}}
-	for path, answer := range map[string]any{
-		api.CallVolumes.Path:      unused,
-		api.CallPlan.Path:         changed,
-		api.CallPlanRollBack.Path: changed,
-		api.CallServices.Path: api.ServiceList{Services: []api.ServiceEntry{
-			{Service: api.Service{Spec: api.ServiceSpec{Name: "report", Job: &api.JobSpec{}}, Job: &api.JobState{Runs: []api.JobRun{{Number: 1, State: api.RunQueued}}}}},
-		}},
-		api.CallRunJob.Path:         api.JobResponse{Job: "report", Runs: []int{1}},
-		api.CallStopJob.Path:        api.JobResponse{Job: "report", Runs: []int{1}},
-		api.CallRemoveServices.Path: api.RemoveServicesResponse{Services: []api.RemovedService{{Name: "web"}}},
-		api.CallStores.Path:         api.StoreList{Stores: []api.StoreEntry{{Name: "offsite"}}},
-		api.CallExpireBackups.Path:  api.ExpiredBackups{Deleted: 1},
-		api.CallPruneImages.Path:    api.PrunedImages{Images: []api.PrunedImage{{ID: "old"}}},
-		api.CallPlanReboots.Path:    api.RebootPlan{Turns: []api.RebootTurn{{Node: "id-n1", Hostname: "n1", Costs: []api.Risk{{RiskKey: api.RiskKey{Kind: api.RiskOutage}}}}}},
-		api.CallRebalance.Path:      api.Rebalancing{Moves: []api.TaskMove{{Task: "web.1"}}, Busy: true},
-	} {
-		f.answers.Store(path, answer)
-	}
-	f.answers.Store(api.CallReplaceCertificates.Path, api.ReplacedCertificates{Hosts: []string{"example.com"}})
-}
-
-// setNode describes the only node. The packages have version 0.4.
-func (f *fakeCluster) setNode(version string, voter bool) {
-	node := api.Node{ID: "id-n1", Hostname: "n1", Addr: netip.MustParseAddr("192.0.2.1"), Role: api.RoleManager, State: api.NodeReady,
-		Info: api.NodeInfo{OrchVersion: version, EngineVersion: "28"}}
-	f.answers.Store(api.CallNodes.Path, api.NodeList{Nodes: []api.NodeEntry{{Node: node, Leader: true, Voter: voter}}})
-	f.answers.Store(api.CallInfo.Path, api.Info{Node: node, ClusterID: "ours"})
-}
-
-func newFakeCluster(t *testing.T) *fakeCluster {
-	t.Helper()
-	f := &fakeCluster{dir: t.TempDir()}
-	f.reset()
-	for name, content := range map[string]string{
-		"compose.yaml":            "services: {web: {image: nginx}}",
-		"dist/orch_0.4_amd64.deb": "a package",
-		"bin/ssh":                 fakeSSH,
-		"bin/root@new":            newMachine,
-		"bin/root@n1":             `{"format": "deb", "machine": "x86_64", "info": {"node": {"id": "id-n1"}}}` + "\n",
-	} {
-		f.write(t, name, content)
-	}
-	leader := drainLeader(t, "")
-	socket := clitest.ServeLocal(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { f.serve(w, r, leader.mux) }))
-	t.Chdir(f.dir)
-	t.Setenv("HOME", f.dir)
-	t.Setenv("PATH", filepath.Join(f.dir, "bin")+":"+os.Getenv("PATH"))
-	t.Setenv(cli.HostVariable, "unix://"+socket)
-	return f
-}
-
-func (f *fakeCluster) write(t *testing.T, name, content string) {
-	t.Helper()
-	path := filepath.Join(f.dir, name)
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(content), 0o700)); err != nil {
-		t.Fatal(err)
-	}
-}
-
-func (f *fakeCluster) serve(w http.ResponseWriter, r *http.Request, leader http.Handler) {
-	path := r.URL.Path
-	body, _ := io.ReadAll(r.Body)
-	r.Body = io.NopCloser(bytes.NewReader(body))
-	var only struct{ Plan, DryRun bool }
-	_ = json.Unmarshal(body, &only) // the request of a stream is no plain JSON, and no plan
-	if api.Procedures[path].Effect != api.Reads && !only.Plan && !only.DryRun && path != api.CallJoinTokens.Path {
-		f.writes.Add(1)
-	}
-	answer, known := f.answers.Load(path)
-	ofVolumes := []string{api.CallStartTransfer.Path, api.CallWatchTransfer.Path, api.CallWatchStack.Path}
-	refusal, refuses := answer.(*api.Error)
-	switch {
-	case refuses:
-		w.Header().Set("Content-Type", "application/json")
-		w.WriteHeader(http.StatusNotFound)
-		answer = map[string]string{"code": "not_found", "message": refusal.Error()}
-	case answer == any(never{}):
-		<-r.Context().Done()
-		return
-	case !known && slices.Contains(ofVolumes, path):
-		leader.ServeHTTP(w, r)
-		return
-	case !known && path == api.CallLeave.Path:
-		http.NotFound(w, r)
-		return
-	case !known:
-		answer = api.Empty{}
-	}
-	w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
-	_ = json.NewEncoder(w).Encode(answer)
-}
-
 // eachWith runs a test for each command that has a duty and none of the marks, with the command's line.
-func eachWith(t *testing.T, d, marks duty, test func(t *testing.T, f *fakeCluster, name string, line []string)) {
-	f := newFakeCluster(t)
+func eachWith(t *testing.T, d, marks duty, test func(t *testing.T, f *cmdtest.FakeCluster, name string, line []string)) {
+	f := cmdtest.NewFakeCluster(t)
 	for name, c := range dutiful {
 		if c.duties&d != 0 && c.duties&(marks|needsSwarm) == 0 {
-			f.reset()
+			f.Reset()
 			if name == "cluster upgrade" {
-				f.setNode("0.3", true)
+				f.SetNode("0.3", true)
 			}
 			t.Run(name, func(t *testing.T) { test(t, f, name, strings.Fields(name+" "+c.args)) })
 		}
@@ -305,10 +165,10 @@ func eachWith(t *testing.T, d, marks duty, test func(t *testing.T, f *fakeCluste
 }
 
 func TestEveryPlanTellsAScript(t *testing.T) {
-	eachWith(t, plans, 0, func(t *testing.T, f *fakeCluster, _ string, line []string) {
+	eachWith(t, plans, 0, func(t *testing.T, f *cmdtest.FakeCluster, _ string, line []string) {
 		check := func(flags string, want int) string {
 			t.Helper()
-			stdout, stderr, status := runIn(t, t.Context(), slices.Concat(line, strings.Fields(flags))...)
+			stdout, stderr, status := orch.Run(t, t.Context(), slices.Concat(line, strings.Fields(flags))...)
 			if status != want {
 				t.Errorf("%s: exit status %d, want %d:\n%s%s", flags, status, want, stdout, stderr)
 			}
@@ -327,19 +187,19 @@ func TestEveryPlanTellsAScript(t *testing.T) {
 			t.Errorf("the JSON has no change:\n%s", text)
 		}
 		check("--exit-code", 1)
-		if f.writes.Load() > 0 {
+		if f.Writes.Load() > 0 {
 			t.Error("a plan has changed something")
 		}
 	})
 }
 
 func TestPlanWithoutChangeExitsWith0(t *testing.T) {
-	f := newFakeCluster(t)
+	f := cmdtest.NewFakeCluster(t)
 	same := api.Plan{Services: []api.PlannedService{{Name: "web", Action: api.ActionUnchanged}}}
-	f.answers.Store(api.CallPlan.Path, same)
-	f.answers.Store(api.CallPlanRollBack.Path, same)
+	f.Answers.Store(api.CallPlan.Path, same)
+	f.Answers.Store(api.CallPlanRollBack.Path, same)
 	for _, path := range []string{api.CallExpireBackups.Path, api.CallPruneImages.Path, api.CallRebalance.Path} {
-		f.answers.Delete(path)
+		f.Answers.Delete(path)
 	}
 	for line, want := range map[string]int{
 		"deploy shop": 0, "stack rollback shop": 0, "node drain n1": 0, "volume expire db_data": 0, "volume restore --lost": 0,
@@ -348,33 +208,33 @@ func TestPlanWithoutChangeExitsWith0(t *testing.T) {
 		"volume store rm missing":      1,
 		"deploy shop --format yaml":    1,
 	} {
-		if stdout, stderr, status := runIn(t, t.Context(), strings.Fields(line+" --dry-run --exit-code")...); status != want {
+		if stdout, stderr, status := orch.Run(t, t.Context(), strings.Fields(line+" --dry-run --exit-code")...); status != want {
 			t.Errorf("%s: exit status %d, want %d:\n%s%s", line, status, want, stdout, stderr)
 		}
 	}
 }
 
 func TestEveryWaitTimesOut(t *testing.T) {
-	eachWith(t, waits, 0, func(t *testing.T, f *fakeCluster, name string, line []string) {
+	eachWith(t, waits, 0, func(t *testing.T, f *cmdtest.FakeCluster, name string, line []string) {
 		for _, path := range []string{
 			api.CallWatchStack.Path, api.CallTasks.Path, api.CallClusterSettings.Path, api.CallAuthority.Path, api.CallLeave.Path, api.CallBackUpVolume.Path,
 			api.CallVerifyBackup.Path, api.CallAddAddress.Path, api.CallMoveAddress.Path, api.CallRetryCertificate.Path, api.CallAttach.Path,
 			api.CallUnmirror.Path, api.CallCertificateReplacement.Path,
 		} {
-			f.answers.Store(path, never{})
+			f.Answers.Store(path, cmdtest.Never{})
 		}
 		if name == "node promote" {
-			f.setNode("0.4", false)
+			f.SetNode("0.4", false)
 		}
 		if name == "node demote" { // it has the new role, and still votes
-			f.answers.Store(api.CallNodes.Path, api.NodeList{Nodes: []api.NodeEntry{{Node: api.Node{Hostname: "n1", Role: api.RoleWorker}, Voter: true}}})
+			f.Answers.Store(api.CallNodes.Path, api.NodeList{Nodes: []api.NodeEntry{{Node: api.Node{Hostname: "n1", Role: api.RoleWorker}, Voter: true}}})
 		}
 		if err := errors.Join(os.RemoveAll("bin/root@new"), os.RemoveAll("bin/root@n1")); err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		_, stderr, status := runIn(t, ctx, slices.Insert(line, len(strings.Fields(name)), "--timeout", "50ms")...)
+		_, stderr, status := orch.Run(t, ctx, slices.Insert(line, len(strings.Fields(name)), "--timeout", "50ms")...)
 		want := 1
 		if name == "run" {
 			want = 125
@@ -402,9 +262,9 @@ func TestTimeoutIsNeverSilent(t *testing.T) {
 }
 
 func TestTimeoutThatDoesNotPass(t *testing.T) {
-	newFakeCluster(t)
+	cmdtest.NewFakeCluster(t)
 	for limit, want := range map[string]int{"1h": 0, "0": 0, "-1s": 1} {
-		if _, stderr, status := runIn(t, t.Context(), "stack", "rm", "shop", "--timeout", limit); status != want {
+		if _, stderr, status := orch.Run(t, t.Context(), "stack", "rm", "shop", "--timeout", limit); status != want {
 			t.Errorf("--timeout %s: exit status %d: %s", limit, status, stderr)
 		}
 	}
@@ -427,14 +287,14 @@ func typeAt(t *testing.T, answer string, line ...string) error {
 }
 
 func TestWhatCannotBeUndoneAsks(t *testing.T) {
-	eachWith(t, asks, asksRarely|asksAlways, func(t *testing.T, f *fakeCluster, _ string, line []string) {
+	eachWith(t, asks, asksRarely|asksAlways, func(t *testing.T, f *cmdtest.FakeCluster, _ string, line []string) {
 		for _, tt := range []struct {
 			answer, flag string
 			changes      bool
 		}{{"n", "", false}, {"y", "", true}, {"n", "--yes", true}, {"", "", true}} {
-			f.reset()
+			f.Reset()
 			err := typeAt(t, tt.answer, slices.Concat(line, strings.Fields(tt.flag))...)
-			if changed := f.writes.Load() > 0; changed != tt.changes || !changed && err == nil {
+			if changed := f.Writes.Load() > 0; changed != tt.changes || !changed && err == nil {
 				t.Errorf("%+v: changed is %v: %v", tt, changed, err)
 			}
 		}
@@ -442,42 +302,42 @@ func TestWhatCannotBeUndoneAsks(t *testing.T) {
 }
 
 func TestQuestionsAboutVolumes(t *testing.T) {
-	f := newFakeCluster(t)
-	if err := typeAt(t, "y\nn", "volume", "rm", "first", "second"); fmt.Sprint(err) != "volume second was not deleted" || f.writes.Load() != 1 {
-		t.Errorf("one of two: %d changes: %v", f.writes.Load(), err)
+	f := cmdtest.NewFakeCluster(t)
+	if err := typeAt(t, "y\nn", "volume", "rm", "first", "second"); fmt.Sprint(err) != "volume second was not deleted" || f.Writes.Load() != 1 {
+		t.Errorf("one of two: %d changes: %v", f.Writes.Load(), err)
 	}
-	f.reset()
-	f.answers.Store(api.CallVolumes.Path, api.Errorf(api.CodeNotFound, "no volume is called typo"))
+	f.Reset()
+	f.Answers.Store(api.CallVolumes.Path, api.Errorf(api.CodeNotFound, "no volume is called typo"))
 	if err := typeAt(t, "n", "volume", "rm", "typo"); api.CodeOf(err) != api.CodeNotFound {
 		t.Errorf("an unknown volume: %v", err)
 	}
 }
 
 func TestPlanHasCodes(t *testing.T) {
-	f := newFakeCluster(t)
-	f.answers.Store(api.CallPlan.Path, api.Plan{Consequences: api.Consequences{Waiting: []api.WaitingTask{{Task: "web.1", Reason: api.ReasonNoNode.Text("1 drained")}}}})
-	stdout, _, _ := runIn(t, t.Context(), "deploy", "shop", "--plan", "--format", "json")
-	hasInOrder(t, stdout, `"task": "web.1"`, `"reason": "no suitable node: 1 drained"`, `"reasonCode": "no-suitable-node"`)
+	f := cmdtest.NewFakeCluster(t)
+	f.Answers.Store(api.CallPlan.Path, api.Plan{Consequences: api.Consequences{Waiting: []api.WaitingTask{{Task: "web.1", Reason: api.ReasonNoNode.Text("1 drained")}}}})
+	stdout, _, _ := orch.Run(t, t.Context(), "deploy", "shop", "--plan", "--format", "json")
+	cmdtest.HasInOrder(t, stdout, `"task": "web.1"`, `"reason": "no suitable node: 1 drained"`, `"reasonCode": "no-suitable-node"`)
 }
 
 func TestSomeCommandsNeedYesWithoutATerminal(t *testing.T) {
-	eachWith(t, asksAlways, 0, func(t *testing.T, f *fakeCluster, _ string, line []string) {
+	eachWith(t, asksAlways, 0, func(t *testing.T, f *cmdtest.FakeCluster, _ string, line []string) {
 		for answer, want := range map[string]string{"": "give --yes", "n": "nothing was changed"} {
 			err := typeAt(t, answer, line...)
-			if _, printed := errors.AsType[cli.ExitError](err); !printed && !strings.Contains(fmt.Sprint(err), want) || f.writes.Load() > 0 {
-				t.Errorf("answer %q: %d changes: %v", answer, f.writes.Load(), err)
+			if _, printed := errors.AsType[cli.ExitError](err); !printed && !strings.Contains(fmt.Sprint(err), want) || f.Writes.Load() > 0 {
+				t.Errorf("answer %q: %d changes: %v", answer, f.Writes.Load(), err)
 			}
 		}
 	})
-	f := newFakeCluster(t)
-	if err := typeAt(t, "", "cluster", "recover", "--yes"); err != nil || f.writes.Load() != 1 {
-		t.Errorf("--yes: %d changes: %v", f.writes.Load(), err)
+	f := cmdtest.NewFakeCluster(t)
+	if err := typeAt(t, "", "cluster", "recover", "--yes"); err != nil || f.Writes.Load() != 1 {
+		t.Errorf("--yes: %d changes: %v", f.Writes.Load(), err)
 	}
 }
 
 func TestRareQuestions(t *testing.T) {
-	f := newFakeCluster(t)
-	f.answers.Store(api.CallPlan.Path, api.Plan{Consequences: api.Consequences{
+	f := cmdtest.NewFakeCluster(t)
+	f.Answers.Store(api.CallPlan.Path, api.Plan{Consequences: api.Consequences{
 		Volumes: []api.VolumeUse{{Service: "db", Fate: api.VolumeLeft}}, Waiting: []api.WaitingTask{{Service: "db"}},
 	}})
 	for line, wantQuestion := range map[string]bool{
@@ -494,7 +354,7 @@ func TestRareQuestions(t *testing.T) {
 
 func TestUsageErrorsAreNoProgramsStatus(t *testing.T) {
 	for line, want := range map[string]int{"run": 125, "run --typo web": 125, "exec web": 125, "exec --typo web sh": 125, "job run --typo": 1} {
-		if _, stderr, status := runIn(t, t.Context(), strings.Fields(line)...); status != want {
+		if _, stderr, status := orch.Run(t, t.Context(), strings.Fields(line)...); status != want {
 			t.Errorf("%s: exit status %d, want %d: %s", line, status, want, stderr)
 		}
 	}

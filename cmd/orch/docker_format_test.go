@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/clitest"
+	"github.com/orch-dev/orch/cmd/orch/internal/cmdtest"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
@@ -47,19 +48,19 @@ func serveObjects(t *testing.T) string {
 		return &api.AuthorityStatus{Authority: []byte("a"), Waiting: []string{"n1"}}, nil
 	})
 	rpc.Handle(mux, api.ProcServices, func(_ context.Context, req *api.ServicesRequest) (*api.ServiceList, error) {
-		return &api.ServiceList{Services: []api.ServiceEntry{service}}, wanted(req.Services, "blog_web")
+		return &api.ServiceList{Services: []api.ServiceEntry{service}}, cmdtest.Wanted(req.Services, "blog_web")
 	})
 	rpc.Handle(mux, api.ProcStacks, func(context.Context, *api.Empty) (*api.StackList, error) {
 		return &api.StackList{Stacks: []api.StackEntry{{Name: "blog", Services: 1, Tasks: 3}}}, nil
 	})
 	rpc.Handle(mux, api.ProcNodes, func(_ context.Context, req *api.NodesRequest) (*api.NodeList, error) {
-		return &api.NodeList{Nodes: []api.NodeEntry{node}}, wanted(req.Nodes, "n1")
+		return &api.NodeList{Nodes: []api.NodeEntry{node}}, cmdtest.Wanted(req.Nodes, "n1")
 	})
 	rpc.Handle(mux, api.ProcTasks, func(_ context.Context, req *api.TasksRequest) (*api.TaskList, error) {
-		return &api.TaskList{Tasks: []api.TaskEntry{task}}, wanted([]string{req.Node}, "n1", "")
+		return &api.TaskList{Tasks: []api.TaskEntry{task}}, cmdtest.Wanted([]string{req.Node}, "n1", "")
 	})
 	rpc.Handle(mux, api.ProcNetworks, func(_ context.Context, req *api.NetworksRequest) (*api.NetworkList, error) {
-		return &api.NetworkList{Networks: []api.NetworkEntry{network}}, wanted(req.Networks, "blog_default")
+		return &api.NetworkList{Networks: []api.NetworkEntry{network}}, cmdtest.Wanted(req.Networks, "blog_default")
 	})
 	rpc.Handle(mux, api.ProcFiles, func(context.Context, *api.FilesRequest) (*api.FileList, error) {
 		return &api.FileList{Files: []api.FileEntry{file}}, nil
@@ -69,19 +70,9 @@ func serveObjects(t *testing.T) string {
 		if found.Class = req.Class; req.Class == api.ClassConfig {
 			found.Data = []byte("listen 80")
 		}
-		return &found, wanted([]string{req.File}, "key")
+		return &found, cmdtest.Wanted([]string{req.File}, "key")
 	})
 	return "unix://" + clitest.ServeLocal(t, mux)
-}
-
-// wanted refuses references to other objects than these.
-func wanted(refs []string, known ...string) error {
-	for _, ref := range refs {
-		if !strings.Contains(" "+strings.Join(known, " ")+" ", " "+ref+" ") {
-			return api.Errorf(api.CodeNotFound, "nothing is called %q", ref)
-		}
-	}
-	return nil
 }
 
 // Templates that were written for docker give what they give there, beside the names of orch.
@@ -123,7 +114,7 @@ func TestDockerTemplates(t *testing.T) {
 		{"info", `{{.Swarm.LocalNodeState}} {{.Swarm.NodeID}} {{.Swarm.ControlAvailable}} {{.Name}} {{.ServerVersion}} {{.node.hostname}}`, "active n123456789abcdef true n1 29.1 n1"},
 		{"inspect n1 key", `{{.ID}}`, "n123456789abcdef\nf123456789abcdef"},
 	} {
-		out, err := orch(append(append([]string{"--host", host}, strings.Fields(c.args)...), "--format", c.format)...)
+		out, err := orch.Output(append(append([]string{"--host", host}, strings.Fields(c.args)...), "--format", c.format)...)
 		if diff := cmp.Diff(strings.TrimSpace(c.want), strings.TrimSpace(out)); err != nil || diff != "" {
 			t.Errorf("orch %s --format '%s': %v (-want +got):\n%s", c.args, c.format, err, diff)
 		}
@@ -136,7 +127,7 @@ func TestJSONHasBothNames(t *testing.T) {
 	host := serveObjects(t)
 	decode := func(into any, args string) {
 		t.Helper()
-		out, err := orch(append([]string{"--host", host}, strings.Fields(args)...)...)
+		out, err := orch.Output(append([]string{"--host", host}, strings.Fields(args)...)...)
 		if err == nil {
 			err = json.Unmarshal([]byte(out), into)
 		}
@@ -168,7 +159,7 @@ func TestJSONHasBothNames(t *testing.T) {
 	}
 	var line map[string]any
 	for _, kind := range []string{"service", "stack"} {
-		out, err := orch("--host", host, kind, "ls", "--format", "{{json .}}")
+		out, err := orch.Output("--host", host, kind, "ls", "--format", "{{json .}}")
 		if err != nil || json.Unmarshal([]byte(out), &line) != nil || line["Name"] == nil {
 			t.Errorf("%s: %s, %v", kind, out, err)
 		}
@@ -220,12 +211,12 @@ Resources:
 Engine version:      29.1
 `,
 	} {
-		out, err := orch(append([]string{"--host", host}, strings.Fields(args)...)...)
+		out, err := orch.Output(append([]string{"--host", host}, strings.Fields(args)...)...)
 		if diff := cmp.Diff(want, "\n"+out); err != nil || diff != "" {
 			t.Errorf("%s: %v (-want +got):\n%s", args, err, diff)
 		}
 	}
-	out, err := orch("--host", host, "service", "inspect", "--pretty", "blog_web")
+	out, err := orch.Output("--host", host, "service", "inspect", "--pretty", "blog_web")
 	for _, want := range []string{"Replicas: ", "2/3", "- tier=front", "node.role==worker", "- A=1", "rolled back"} {
 		if err != nil || !strings.Contains(out, want) {
 			t.Errorf("%v, no %q in\n%s", err, want, out)

@@ -6,7 +6,12 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/orch-dev/orch/cmd/orch/internal/cmdtest"
 )
+
+// orch is the whole program.
+var orch = cmdtest.Program(newRootCommand)
 
 // everyCommand calls do for a command and all below it.
 func everyCommand(cmd *cobra.Command, do func(*cobra.Command)) {

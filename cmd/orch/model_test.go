@@ -21,5 +21,5 @@ func runInModel(ctx context.Context, daemon *rpc.Client, args []string, stdin io
 	root.SetIn(stdin)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
-	return runRoot(attach.WithoutSignals(ctx), root, args)
+	return cli.Run(attach.WithoutSignals(ctx), root, args)
 }

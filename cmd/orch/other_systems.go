@@ -15,10 +15,6 @@ func newDaemonCommand() *cobra.Command {
 	return &cobra.Command{Use: "daemon", Short: "Run this node's daemon"}
 }
 
-func newLabCommand() *cobra.Command {
-	return &cobra.Command{Use: "lab", Short: "Run a test cluster on this machine"}
-}
-
 func newMigrateCommand(*cli.Daemon) *cobra.Command {
 	return &cobra.Command{Use: "migrate", Short: "Move stacks from a Docker Swarm on the same machines to orch"}
 }

@@ -22,29 +22,6 @@ import (
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
-// runIn runs a command line with files as standard output and standard error.
-func runIn(t *testing.T, ctx context.Context, args ...string) (stdout, stderr string, status int) {
-	t.Helper()
-	var files [2]*os.File
-	for i := range files {
-		var err error
-		if files[i], err = os.CreateTemp(t.TempDir(), ""); err != nil {
-			t.Fatal(err)
-		}
-		defer files[i].Close()
-	}
-	status = run(ctx, args, files[0], files[1])
-	var texts [2]string
-	for i, f := range files {
-		text, err := os.ReadFile(f.Name())
-		if err != nil {
-			t.Fatal(err)
-		}
-		texts[i] = string(text)
-	}
-	return texts[0], texts[1], status
-}
-
 // No name, label, message or file content reaches the terminal as a control character.
 func TestNothingSteersTheTerminal(t *testing.T) {
 	task := api.TaskEntry{NodeName: clitest.Hostile, Task: api.Task{ID: clitest.Hostile, ServiceName: clitest.Hostile, Reason: clitest.Said, Spec: api.TaskSpec{Image: clitest.Hostile, Labels: map[string]string{clitest.Hostile: clitest.Hostile}},
@@ -114,7 +91,7 @@ func TestNothingSteersTheTerminal(t *testing.T) {
 			if c.args == "events" { // runs until it is interrupted
 				use = ctx
 			}
-			stdout, stderr, status := runIn(t, use, append([]string{"--host", host}, strings.SplitN(c.args, " ", 5)...)...)
+			stdout, stderr, status := orch.Run(t, use, append([]string{"--host", host}, strings.SplitN(c.args, " ", 5)...)...)
 			if status != c.status || !strings.Contains(stdout+stderr, c.want) {
 				t.Errorf("status %d, want %d and %q: %s%s", status, c.status, c.want, stdout, stderr)
 			}
@@ -128,7 +105,7 @@ func TestNothingSteersTheTerminal(t *testing.T) {
 	}
 
 	// JSON output decodes to the same values.
-	stdout, stderr, _ := runIn(t, t.Context(), "--host", host, "stack", "ps", "blog", "--format", "json")
+	stdout, stderr, _ := orch.Run(t, t.Context(), "--host", host, "stack", "ps", "blog", "--format", "json")
 	var got []api.TaskEntry
 	if err := json.Unmarshal([]byte(stdout), &got); err != nil {
 		t.Fatalf("%v: %s%s", err, stdout, stderr)
@@ -155,7 +132,7 @@ func TestLogsSteerOnlyIfAsked(t *testing.T) {
 		"--raw=false": prefix + "\x1b[1;31mred\x1b[0m plain\\u001b[2J\n" + prefix + "\x1b[38;2;1;2;3mopen\x1b[0m\n" + prefix + `\u001b]0;title\u0007\xff` + "\n" + prefix + "\x1b[m\tlast\n",
 		"--raw":       output,
 	} {
-		stdout, stderr, status := runIn(t, t.Context(), "--host", host, "service", "logs", flag, "web")
+		stdout, stderr, status := orch.Run(t, t.Context(), "--host", host, "service", "logs", flag, "web")
 		if diff := cmp.Diff(want, stdout); diff != "" || status != 0 {
 			t.Errorf("%s: status %d, %s (-want +got):\n%s", flag, status, stderr, diff)
 		}
@@ -171,11 +148,11 @@ func TestContentIsExact(t *testing.T) {
 	})
 	host := "unix://" + clitest.ServeLocal(t, mux)
 	args := []string{"--host", host, "config", "inspect", "--content", "site"}
-	if stdout, stderr, _ := runIn(t, t.Context(), args...); stdout != content {
+	if stdout, stderr, _ := orch.Run(t, t.Context(), args...); stdout != content {
 		t.Errorf("%q %s", stdout, stderr)
 	}
 	shown, tty := clitest.OpenTerminal(t)
-	if status := run(t.Context(), args, tty, tty); status != 0 {
+	if status := orch.RunOn(t.Context(), args, tty, tty); status != 0 {
 		t.Errorf("status %d", status)
 	}
 	got := make([]byte, len(plain.Visible(content)))
@@ -204,7 +181,7 @@ func TestProgressSteersAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	shown, tty := clitest.OpenTerminal(t)
-	if status := run(t.Context(), []string{"--host", host, "deploy", "blog"}, tty, tty); status != 1 {
+	if status := orch.RunOn(t.Context(), []string{"--host", host, "deploy", "blog"}, tty, tty); status != 1 {
 		t.Errorf("status %d", status)
 	}
 	tty.Close()

@@ -30,7 +30,7 @@ func TestUnknown(t *testing.T) {
 		"node ls --frobnicate":        "has no flag --frobnicate (see `orch node ls --help`)",
 		"node ls -z":                  "unknown shorthand flag: 'z' in -z (see `orch node ls --help`)",
 	} {
-		if out, err := orch(strings.Fields(typed)...); err == nil || !strings.Contains(err.Error(), want) {
+		if out, err := orch.Output(strings.Fields(typed)...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("orch %s: %q, %v; want %s", typed, out, err, want)
 		}
 	}

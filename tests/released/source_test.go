@@ -22,7 +22,8 @@ const recordsFile = "testdata/records.txt"
 func inspect(t *testing.T, dir string, visit func(pkg string, n ast.Node)) {
 	t.Helper()
 	err := filepath.WalkDir(filepath.Join(root, dir), func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.Contains(path, "clitest") {
+		forTests := strings.HasSuffix(path, "_test.go") || strings.Contains(path, "clitest") || strings.Contains(path, "cmdtest")
+		if err != nil || !strings.HasSuffix(path, ".go") || forTests {
 			return err
 		}
 		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)

@@ -17,7 +17,7 @@ type corePart struct {
 // core is what CORE=1 leaves of the tiers system, e2e and timing. .ci/run has 40 minutes for it and for the other
 // tiers, so a test joins only in place of another, or while the gate has time to spare.
 var core = slices.Concat(promises, bestValue, wholePackages(
-	"./cmd/orch", "./cmd/orch/internal/packages", "./cmd/orch/internal/remote", "./cmd/orch/internal/upgrade", "./cmd/orch/internal/volumecmd",
+	"./cmd/orch/internal/contextcmd", "./cmd/orch/internal/packages", "./cmd/orch/internal/remote", "./cmd/orch/internal/upgrade", "./cmd/orch/internal/volumecmd",
 	"./pkg/agent", "./pkg/compose", "./pkg/dns", "./pkg/docker", "./pkg/docker/builds", "./pkg/docker/images", "./pkg/door",
 	"./pkg/feature/backups", "./pkg/feature/backups/work", "./pkg/fence", "./pkg/firewall", "./pkg/floating", "./pkg/freezer",
 	"./pkg/history", "./pkg/lab", "./pkg/metrics", "./pkg/mirror", "./pkg/nameserver", "./pkg/netdev", "./pkg/node", "./pkg/priority",

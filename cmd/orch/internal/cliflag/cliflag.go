@@ -54,3 +54,8 @@ func (t *text) Set(value string) error {
 	t.value = value
 	return t.set(value)
 }
+
+// NoDeps defines --no-deps.
+func NoDeps(cmd *cobra.Command, noDeps *bool) {
+	cmd.Flags().BoolVar(noDeps, "no-deps", false, "do not wait for dependencies to start or be healthy, for this change only; migrations and pre_start still come first")
+}

@@ -5,6 +5,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/docker/go-units"
+
+	"github.com/orch-dev/orch/cmd/orch/internal/lists"
 	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/plain"
 )
@@ -44,4 +47,18 @@ func WaitingFor(nodes []string) string {
 // like a line of orch.
 func Indented(text, indent string) string {
 	return strings.ReplaceAll(strings.TrimSpace(text), "\n", "\n"+indent)
+}
+
+// Labels returns labels as KEY=VALUE, sorted and separated by commas.
+func Labels(labels map[string]string) string { return strings.Join(lists.Pairs(labels), ",") }
+
+// Ago returns the time since then as Docker words it.
+func Ago(then time.Time) string { return units.HumanDuration(time.Since(then)) + " ago" }
+
+// Size returns an amount of memory for people, "" for none.
+func Size(bytes int64) string {
+	if bytes == 0 {
+		return ""
+	}
+	return units.BytesSize(float64(bytes))
 }

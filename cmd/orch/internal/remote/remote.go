@@ -107,3 +107,20 @@ func (h *Host) Close() {
 
 // Quote returns text as one word of a script.
 func Quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
+
+func ParseAll(destinations []string) (hosts []*Host, _ error) {
+	for _, destination := range destinations {
+		h, err := Parse(destination)
+		if err != nil {
+			return nil, err
+		}
+		hosts = append(hosts, h)
+	}
+	return hosts, nil
+}
+
+func CloseAll(hosts []*Host) {
+	for _, h := range hosts {
+		h.Close()
+	}
+}

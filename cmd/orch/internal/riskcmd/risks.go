@@ -28,8 +28,8 @@ type flags struct {
 	all, compose, exitCode bool
 }
 
-// NewCommand returns `orch risks`. resolve replaces the node name "self".
-func NewCommand(c *cli.Daemon, resolve func(*cobra.Command, *cli.Daemon, []string) ([]string, error)) *cobra.Command {
+// NewCommand returns `orch risks`.
+func NewCommand(c *cli.Daemon) *cobra.Command {
 	f := &flags{}
 	cmd := &cobra.Command{
 		Use:   "risks [STACK]",
@@ -51,7 +51,7 @@ accept a risk with x-orch.accept_risks, by the word in the column KIND.`,
 			if f.node == "" && cmd.Flags().Changed("node") {
 				return errors.New("--node is empty: give the name of a node")
 			}
-			nodes, err := resolve(cmd, c, []string{f.node})
+			nodes, err := cli.WithSelf(cmd, c, []string{f.node})
 			if err != nil {
 				return err
 			}

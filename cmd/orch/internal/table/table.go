@@ -166,3 +166,23 @@ func recordOf[T any](l *Flags, columns []Column[T], entry *T) templates.Record {
 	}
 	return r
 }
+
+// OfEach returns a function that lists what get returns for each argument, each entry once.
+func OfEach[T any, ID comparable](get func(cmd *cobra.Command, arg string) ([]T, error), id func(*T) ID) func(*cobra.Command, *Flags, []string) ([]T, error) {
+	return func(cmd *cobra.Command, _ *Flags, args []string) (all []T, err error) {
+		known := make(map[ID]bool)
+		for _, arg := range args {
+			found, err := get(cmd, arg)
+			if err != nil {
+				return nil, err
+			}
+			for i := range found {
+				if key := id(&found[i]); !known[key] {
+					known[key] = true
+					all = append(all, found[i])
+				}
+			}
+		}
+		return all, nil
+	}
+}

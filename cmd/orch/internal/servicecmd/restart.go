@@ -1,0 +1,92 @@
+package servicecmd
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/orch-dev/orch/cmd/orch/internal/cli"
+	"github.com/orch-dev/orch/cmd/orch/internal/cliflag"
+	"github.com/orch-dev/orch/cmd/orch/internal/converge"
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+func NewRestartCommand(c *cli.Daemon) *cobra.Command {
+	var w converge.Flags
+	var noDeps bool
+	cmd := &cobra.Command{
+		Use:   "restart SERVICE|TASK...",
+		Short: "Restart services or single tasks",
+		Long: `Replace all tasks of services, or single tasks, by new ones with the same image and settings, and
+wait until they run. For a newer image, use orch deploy. The services' rules for updates apply: how
+many tasks at a time, and whether the new task starts before the old one stops. Connections are
+drained first.`,
+		Example: `  orch restart blog_web blog_worker
+  orch restart blog_web.2                     # one task; see orch service ps`,
+		Args: cli.SomeArgs("names or IDs of services or tasks"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return Restart(cmd, c, &w, &api.RestartRequest{Names: args, NoDeps: noDeps})
+		},
+	}
+	cliflag.NoDeps(cmd, &noDeps)
+	w.Define(cmd, 15*time.Minute)
+	return cmd
+}
+
+func Restart(cmd *cobra.Command, c *cli.Daemon, w *converge.Flags, req *api.RestartRequest) error {
+	res, err := cli.Call(cmd, c, api.CallRestart, req)
+	if err != nil {
+		return err
+	}
+	cli.PrintWarnings(cmd, res.Warnings)
+	g := converge.Goal{Index: res.Index, Updated: make(map[string]bool), Changed: make(map[string]bool), Beside: make(map[string]bool)}
+	for _, s := range res.Services {
+		what := s.Name
+		if len(s.Tasks) > 0 {
+			what = strings.Join(s.Tasks, ", ")
+		}
+		fmt.Fprintln(cmd.OutOrStdout(), what+": restarting")
+		g.Services = append(g.Services, s.Name)
+		g.Updated[s.Name], g.Changed[s.Name] = len(s.Tasks) == 0, len(s.Tasks) == 0
+		g.Beside[s.Name] = len(s.Tasks) > 0
+	}
+	if err := w.Await(cmd, c, g); err != nil || w.Detach {
+		return err
+	}
+	for _, s := range res.Services {
+		if err := checkReplaced(cmd, c, s, res.Index); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// checkReplaced fails if a restarted task still runs. The cluster keeps it if its replacement ends before it is ready.
+func checkReplaced(cmd *cobra.Command, c *cli.Daemon, s api.RestartedService, restarted api.Index) error {
+	if len(s.Tasks) == 0 {
+		return nil
+	}
+	all, err := cli.Tasks(cmd, c, &api.TasksRequest{Service: s.Name})
+	if err != nil {
+		return err
+	}
+	for _, old := range all {
+		name := old.Name()
+		if old.Slot == 0 {
+			name = old.ServiceName + "." + old.NodeName
+		}
+		if !slices.Contains(s.Tasks, name) || old.Meta.Created >= restarted || old.Status.State.Terminal() {
+			continue
+		}
+		for _, next := range all {
+			if next.SlotKey() == old.SlotKey() && next.CompareAge(&old.Task) > 0 && next.Meta.Modified > restarted && next.Status.State.Terminal() {
+				return fmt.Errorf("%s was not restarted, and keeps running: its replacement has ended: %s", name, cmp.Or(next.Status.Message, string(next.Status.State)))
+			}
+		}
+	}
+	return nil
+}

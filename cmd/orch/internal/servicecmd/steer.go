@@ -1,0 +1,60 @@
+package servicecmd
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/orch-dev/orch/cmd/orch/internal/cli"
+	"github.com/orch-dev/orch/cmd/orch/internal/converge"
+	"github.com/orch-dev/orch/cmd/orch/internal/plans"
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+// newSteerCommand returns a command that acts on a service's update.
+func newSteerCommand(c *cli.Daemon, action api.Steer, short string) *cobra.Command {
+	var w converge.Flags
+	var plan cli.Plan
+	cmd := &cobra.Command{
+		Use:   string(action) + " SERVICE",
+		Short: short,
+		Args:  cli.ExactArgs(1, "the name or ID of a service"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			return steer(cmd, c, &w, &plan, &api.SteerRequest{Service: args[0], Action: action})
+		},
+	}
+	if action == api.SteerPause {
+		w.Detach = true // a pause takes effect at once
+		return cmd
+	}
+	if action == api.SteerRollback {
+		plan.Define(cmd)
+	}
+	w.Define(cmd, 15*time.Minute)
+	return cmd
+}
+
+// steer sends the request, prints the changed settings, and waits for the update.
+func steer(cmd *cobra.Command, c *cli.Daemon, w *converge.Flags, plan *cli.Plan, req *api.SteerRequest) error {
+	if plan.Only {
+		return plans.Show(cmd, c, plan, &api.PlanRequest{Steer: req})
+	}
+	res, err := cli.Call(cmd, c, api.CallSteer, req)
+	if err != nil {
+		return err
+	}
+	var lapses []string
+	if res.Lapses != nil {
+		lapses = *res.Lapses
+	}
+	if res.Warnings != nil {
+		cli.PrintEarlyWarnings(cmd, *res.Warnings, lapses)
+	}
+	defer cli.PrintWarnings(cmd, lapses)
+	fmt.Fprintf(cmd.OutOrStdout(), "%s: %s\n", res.Service, res.Action)
+	if res.Reverts != nil {
+		plans.PrintFields(cmd.OutOrStdout(), *res.Reverts)
+	}
+	return w.Await(cmd, c, goalOf(res.Service, res.Action, res.Index))
+}

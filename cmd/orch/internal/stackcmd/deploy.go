@@ -1,0 +1,175 @@
+package stackcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/orch-dev/orch/cmd/orch/internal/building"
+	"github.com/orch-dev/orch/cmd/orch/internal/cli"
+	"github.com/orch-dev/orch/cmd/orch/internal/cliflag"
+	"github.com/orch-dev/orch/cmd/orch/internal/converge"
+	"github.com/orch-dev/orch/cmd/orch/internal/lists"
+	"github.com/orch-dev/orch/cmd/orch/internal/plans"
+	"github.com/orch-dev/orch/cmd/orch/internal/riskcmd"
+	"github.com/orch-dev/orch/cmd/orch/internal/specflags"
+	"github.com/orch-dev/orch/cmd/orch/internal/stackfiles"
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/compose"
+)
+
+func NewDeployCommand(c *cli.Daemon) *cobra.Command {
+	var files stackfiles.Flags
+	var images building.ImageFlags
+	var w converge.Flags
+	var plan cli.Plan
+	var message string
+	var prune, keepReplicas, takeRoutes, noDeps, strict bool
+	cmd := &cobra.Command{
+		Use:   "deploy [-c FILE] [STACK]",
+		Short: "Deploy a new stack or update an existing stack",
+		Long: `Deploy a new stack or update an existing stack from a compose file, and wait until all its
+tasks run. Services that did not change keep their tasks.
+
+` + stackfiles.Help,
+		Example: `  orch deploy blog                                  # compose.yaml of this directory
+  orch deploy -c compose.yaml -c compose.prod.yaml --prune blog
+  orch deploy --plan blog                           # only show what would happen`,
+		Args: cli.RangeArgs(0, 1, "the name of one stack, and no services: it deploys the whole file, and unchanged services keep their tasks"),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			files.Deployed = func() ([]api.Service, error) { return cli.DeployedServices(cmd, c) }
+			files.Remote, _ = c.Remote() // the first call repeats the error
+			req, project, err := files.Load(cmd, args)
+			if err != nil {
+				return fmt.Errorf("nothing was deployed:\n%w", err)
+			}
+			req.Prune, req.TakeRoutes, req.NoDeps, req.Message = prune, takeRoutes, noDeps, message
+			req.Strict = strict
+			if keepReplicas {
+				req.KeepReplicas = project.Unscaled
+			}
+			builds, err := images.Prepare(cmd, req, project.Builds)
+			if err != nil {
+				return err
+			}
+			if plan.Only {
+				if err := building.Check(req, builds); err != nil {
+					return err
+				}
+				defer cli.PrintWarnings(cmd, project.Closed)
+				return plans.Show(cmd, c, &plan, planOf(req, builds), func(p *api.Plan) { p.Warnings = unanswered(p.Warnings, project) })
+			}
+			if err := refuseBeforeBuilds(cmd, c, req, builds); err != nil {
+				return err
+			}
+			if err := building.All(cmd, c, req, builds, images.BuildOn); err != nil {
+				return err
+			}
+			tellRisks := riskcmd.WatchDeploy(cmd, c, req)
+			res, err := cli.Call(cmd, c, api.CallDeploy, req)
+			if err != nil {
+				return err
+			}
+			res.Warnings = unanswered(res.Warnings, project)
+			defer cli.PrintWarnings(cmd, res.Lapses) // as the last lines, because the progress hides earlier ones
+			defer cli.PrintWarnings(cmd, project.Closed)
+			if err := awaitDeployed(cmd, c, &w, req, res, project.Unscaled); err != nil {
+				return err
+			}
+			tellRisks()
+			if req.Strict && !res.Strict {
+				return errors.New("the stack was deployed, but a manager with an older version of orch became the leader, and ignored --strict: read the warnings, and upgrade all managers")
+			}
+			return nil
+		},
+	}
+	files.Define(cmd)
+	images.Define(cmd)
+	cmd.Flags().BoolVar(&prune, "prune", false, "remove services of the stack that the compose file no longer defines")
+	cmd.Flags().BoolVar(&prune, "remove-orphans", false, "same as --prune: the name of the flag in docker compose")
+	cmd.Flags().BoolVar(&keepReplicas, "keep-replicas", false, "keep the present number of replicas of services whose file names none")
+	cmd.Flags().BoolVar(&takeRoutes, "take-routes", false, "move host names and paths that other stacks have to this one, in one step")
+	cmd.Flags().BoolVar(&strict, "strict", false, "change nothing if the deploy would end backups, or give a deployed database a new and empty place")
+	cliflag.NoDeps(cmd, &noDeps)
+	messageFlag(cmd, &message)
+	plan.Define(cmd)
+	w.Define(cmd, 5*time.Minute)
+	return cmd
+}
+
+// planOf returns the request for the plan of a deploy whose images are not built yet.
+func planOf(req *api.DeployRequest, builds []compose.Build) *api.PlanRequest {
+	return &api.PlanRequest{Deploy: req, Unbuilt: lists.Map(builds, func(b *compose.Build) string { return b.Service })}
+}
+
+// refuseBeforeBuilds returns the refusals that need no image. Builds take long, and change the nodes' images.
+func refuseBeforeBuilds(cmd *cobra.Command, c *cli.Daemon, req *api.DeployRequest, builds []compose.Build) error {
+	if len(builds) == 0 {
+		return nil
+	}
+	if !req.Strict {
+		return cli.CheckVersions(cmd, c, req)
+	}
+	if err := building.Check(req, builds); err != nil {
+		return err
+	}
+	_, err := cli.Call(cmd, c, api.CallPlan, planOf(req, builds))
+	return err
+}
+
+// unanswered returns the leader's warnings without those about a choice that the file has made.
+func unanswered(warnings []string, project *compose.Project) []string {
+	return slices.DeleteFunc(warnings, func(warning string) bool {
+		return slices.ContainsFunc(project.AlwaysFlush, func(name string) bool { return warning == change.FlushChoice(name) })
+	})
+}
+
+// awaitDeployed prints what a deploy has changed, and waits until that is true. unscaled are the services
+// whose file names no number of replicas. The caller prints the lapses.
+func awaitDeployed(cmd *cobra.Command, c *cli.Daemon, w *converge.Flags, req *api.DeployRequest, res *api.DeployResponse, unscaled []string) error {
+	cli.PrintEarlyWarnings(cmd, res.Warnings, res.Lapses)
+	g := converge.Goal{Stack: req.Stack, Index: res.Index, Changed: make(map[string]bool), Updated: make(map[string]bool)}
+	var removed []string
+	for _, s := range res.Services {
+		if api.Action(s.Action) == api.ActionRemoved {
+			fmt.Fprintln(cmd.OutOrStdout(), s.Name+": removing")
+			removed = append(removed, s.Name)
+			continue
+		}
+		fmt.Fprintf(cmd.OutOrStdout(), "%s: %s%s\n", s.Name, plans.WithNote(s.Action, s.Note), specflags.Reverted(req, &s, slices.Contains(unscaled, s.Name)))
+		g.Updated[s.Name] = api.Action(s.Action) == api.ActionUpdated
+		g.Changed[s.Name] = api.Action(s.Action) != api.ActionUnchanged
+		g.Services = append(g.Services, s.Name)
+	}
+	plans.PrintObjects(cmd.OutOrStdout(), res.Volumes)
+	if err := w.Await(cmd, c, g); err != nil || w.Detach || len(removed) == 0 {
+		return err
+	}
+	return awaitPruned(cmd, c, w, converge.Goal{Stack: req.Stack, Services: removed, Index: res.Index})
+}
+
+// awaitPruned waits until the tasks of the services that a deploy has removed have stopped.
+func awaitPruned(cmd *cobra.Command, c *cli.Daemon, w *converge.Flags, g converge.Goal) error {
+	ctx, stop, err := w.Limit(cmd, c, g)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	defer cmd.SetContext(cmd.Context())
+	cmd.SetContext(ctx)
+	for _, name := range g.Services {
+		err := converge.AwaitRemoval(cmd, c, name, g.Stack, func(t api.TaskEntry) bool { return t.ServiceName == name && t.Meta.Created < g.Index })
+		if err != nil && errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
+			return fmt.Errorf("the tasks of %s have not stopped in time; the cluster continues (see `orch stack ps %s`)", name, g.Stack)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,9 @@
+package stackcmd
+
+import (
+	"github.com/orch-dev/orch/cmd/orch/internal/cmdtest"
+	"github.com/orch-dev/orch/cmd/orch/internal/servicecmd"
+)
+
+// orch has the commands that these tests run.
+var orch = cmdtest.With(NewCommand, NewDeployCommand, servicecmd.NewCommand)

@@ -1,0 +1,6 @@
+package volumecmd
+
+import "github.com/orch-dev/orch/cmd/orch/internal/cmdtest"
+
+// orch has the commands that these tests run.
+var orch = cmdtest.With(NewCommand)
