@@ -62,11 +62,9 @@ func newRootCommand() *cobra.Command { return newCommands(&cli.Daemon{LocalSocke
 func newCommands(c *cli.Daemon) *cobra.Command {
 	root := cli.NewRoot(c)
 	root.Short = "Run compose files on a cluster of Linux machines"
-	root.Example = `  orch daemon                              # on every machine, usually run by systemd
-  orch init                                # on the first machine
-  orch join TOKEN@HOST:PORT                # on the others; orch init prints the token
-  orch deploy -c compose.yaml blog
-  orch lab up                              # or try a cluster on this machine alone`
+	root.Example = `  orch cluster create root@n1 root@n2 root@n3   # install orch through ssh, and form a cluster
+  orch deploy                                   # run the compose file of this directory
+  orch lab up                                   # or try a cluster on one Linux machine, as root`
 	root.Version = version
 	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), "Flags.FlagUsages", "Flags.FlagUsagesWrapped 100"))
 

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"os"
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -19,6 +21,39 @@ func everyCommand(cmd *cobra.Command, do func(*cobra.Command)) {
 	for _, sub := range cmd.Commands() {
 		everyCommand(sub, do)
 	}
+}
+
+// The help and the README teach the same first steps: create a cluster, then deploy.
+func TestHelpBeginsAsTheReadme(t *testing.T) {
+	const steps = 2
+	readme, err := os.ReadFile("../../README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	help, err := orch.Output("--help")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, examples, _ := strings.Cut(help, "Examples:\n")
+	want := commandsAfter("laptop$ ", string(readme))
+	got := commandsAfter("  ", examples)
+	if len(want) < steps || len(got) < steps {
+		t.Fatalf("want at least %d commands in each; the README has %q, and the help %q", steps, want, got)
+	}
+	if diff := cmp.Diff(want[:steps], got[:steps]); diff != "" {
+		t.Errorf("the first commands differ (-README +help):\n%s", diff)
+	}
+}
+
+// commandsAfter returns the orch commands of the lines that start with a prompt, without their comments.
+func commandsAfter(prompt, text string) (commands []string) {
+	for line := range strings.Lines(text) {
+		if strings.HasPrefix(line, prompt+"orch ") {
+			command, _, _ := strings.Cut(line[len(prompt):], "#")
+			commands = append(commands, strings.TrimSpace(command))
+		}
+	}
+	return commands
 }
 
 // Help shows a word in backquotes as the name of the flag's value. A command there would read

@@ -22,7 +22,7 @@ import (
 
 // NewCommand returns `orch cluster`. version is the version of this program.
 func NewCommand(c *cli.Daemon, version string) *cobra.Command {
-	return cli.NewGroup("cluster", "Manage the cluster: settings, backup and recovery", "",
+	return cli.NewGroup("cluster", "Create, upgrade, reboot, configure, back up and recover the cluster", "",
 		setup.NewCreateCommand(c, doctorcmd.CheckNewNodes), setup.NewCertifyCommand(c),
 		newInspectCommand(c), newUpdateCommand(c), newRotateGossipKeyCommand(c),
 		newBackupCommand(c), newBackupKeyCommand(c), newRestoreCommand(c), newRecoverCommand(c),
