@@ -134,17 +134,27 @@ func (s Stats) CanStore() bool {
 	return storing >= api.Quorum(voters)
 }
 
+// StateLeader is Stats.State on the leader.
+const StateLeader = "leader"
+
+func stateName(state raft.RaftState) string {
+	if state == raft.Leader {
+		return StateLeader
+	}
+	return strings.ToLower(state.String())
+}
+
 // Stats returns the node's view of its group.
 func (n *Node) Stats() Stats {
 	r := n.raft.Load()
 	s := Stats{
-		State:        strings.ToLower(r.State().String()),
+		State:        stateName(r.State()),
 		Term:         r.CurrentTerm(),
 		LastIndex:    api.Index(r.LastIndex()),
 		CommitIndex:  api.Index(r.CommitIndex()),
 		AppliedIndex: api.Index(r.AppliedIndex()),
 	}
-	if s.State != "leader" {
+	if s.State != StateLeader {
 		s.LastContact = r.LastContact()
 	}
 	for _, srv := range r.GetConfiguration().Configuration().Servers {

@@ -15,7 +15,7 @@ func Definition(spec *api.ServiceSpec) (settings []Setting) {
 	values := make(secretValues)
 	values.add(nil, spec)
 	for _, f := range difference(nil, specFields(spec), values.replacer()) {
-		if !strings.HasSuffix(f.Field, "].content") { // only tells versions of a file apart
+		if !strings.HasSuffix(f.Field, "]"+contentSuffix) {
 			settings = append(settings, Setting{f.Field, f.To})
 		}
 	}

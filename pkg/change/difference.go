@@ -13,6 +13,12 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
+// FieldForced names the counter of a service's forced restarts in an api.FieldChange.
+const FieldForced = "forced restarts"
+
+// contentSuffix follows the path of a secret or config, and names the field that tells its versions apart.
+const contentSuffix = ".content"
+
 // fields are the settings of an object that are set, by their path.
 type fields map[string]string
 
@@ -44,7 +50,7 @@ var (
 	secretName = regexp.MustCompile(`(?i)` + secretWords)
 	// secretArgument matches the value in "--password x", "token=x" and "scheme://user:x@".
 	secretArgument = regexp.MustCompile(`(?i)(-[\w-]*(?:` + secretWords + `)[\w-]*"? "?|[\w-]*(?:` + secretWords + `)[\w-]*=)[^\s"]+|(://[^\s:/@]*:)[^\s@]+`)
-	hiddenPath     = regexp.MustCompile(`(^|\]\.)environment\.|^logging\.options\.|\.driverOptions\.|Headers\.|\.content$|^credentials$`)
+	hiddenPath     = regexp.MustCompile(`(^|\]\.)environment\.|^logging\.options\.|\.driverOptions\.|Headers\.|^credentials$|` + regexp.QuoteMeta(contentSuffix) + `$`)
 	// namePath matches the fields that have only names, paths or ports. The reader can guess these, so a mask in
 	// one would give the password away.
 	namePath = regexp.MustCompile(`^(name|alias|hostname|domainname|networks|network_mode|manyWriters|ports|expose)$|^(networkAliases|links|preStartStep)\.|` +
@@ -63,7 +69,7 @@ var composeKeys = [][2]string{
 	{"task.limits", "deploy.resources.limits"}, {"task.reservations", "deploy.resources.reservations"},
 	{"task.health", "healthcheck"}, {"task.log", "logging"}, {"task.stopGrace", "stop_grace_period"}, {"task.stopSignal", "stop_signal"},
 	{"task.workingDir", "working_dir"}, {"task.readOnly", "read_only"}, {"task.networkMode", "network_mode"},
-	{"task.capAdd", "cap_add"}, {"task.capDrop", "cap_drop"}, {"task.singleton", "x-orch.singleton"}, {"task.forced", "forced restarts"},
+	{"task.capAdd", "cap_add"}, {"task.capDrop", "cap_drop"}, {"task.singleton", "x-orch.singleton"}, {"task.forced", FieldForced},
 	{"task.clusterSocket", "x-orch.docker_socket"}, {"task.container.", ""}, {"task.", ""},
 	{"replicas", "deploy.replicas"}, {"mode", "deploy.mode"}, {"labels", "deploy.labels"}, {"placement", "deploy.placement"},
 	{"update", "deploy.update_config"}, {"rollback", "deploy.rollback_config"}, {"restart", "deploy.restart_policy"},
@@ -83,7 +89,7 @@ func specFields(spec *api.ServiceSpec) fields {
 	}
 	for _, f := range task.Files {
 		at := string(f.Class) + "s[" + f.Target + "]"
-		out[at], out[at+".content"] = fmt.Sprintf("%s (%d:%d, mode %04o)", f.Name, f.UID, f.GID, f.Mode), string(f.ID)
+		out[at], out[at+contentSuffix] = fmt.Sprintf("%s (%d:%d, mode %04o)", f.Name, f.UID, f.GID, f.Mode), string(f.ID)
 	}
 	for _, r := range rest.HTTP {
 		at := "x-orch.http[" + r.Host + r.Path + "]"

@@ -14,36 +14,37 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/bpf"
+	"github.com/orch-dev/orch/internal/label"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
 // meanings explains the drop reasons to users.
 var meanings = map[string]string{
-	"not-member":          "a packet for the overlay from an address that is no node of the cluster",
-	"malformed":           "a member's packet to the VXLAN port that is truncated, or is no VXLAN",
-	"not-encapsulated":    "from or to a task's address, from outside the cluster",
-	"spoofed":             "a task sent from an address that is not its own, or used a loopback address",
-	"isolated":            "from a task to one that shares no network with it",
-	"internal":            "to the outside, from a task on internal networks only",
-	"unknown-destination": "from a task to an unused address of the pool",
-	"no-backend":          "from a task to a virtual IP without an available backend",
-	"not-here":            "to a task that is not on this node, or not any more",
-	"unsupported":         "from a task: a protocol or IP option that tasks cannot use",
-	"fragment":            "a fragment of a datagram whose first fragment was not seen",
-	"fragment-order":      "a datagram whose fragments came out of order, and so went to different receivers",
-	"collision":           "a flow whose client port collides with others, and no other port was free",
-	"no-route":            "this node has no route to the other node or client",
-	"rewrite":             "the kernel could not resize the packet (out of memory?)",
-	"moving":              "from a task, possibly a reply, while flows are copied to maps of another version: it is sent again",
-	"in-clear":            "VXLAN that was not encrypted, to a task on an encrypted network",
-	"not-encrypted":       "to or from a task on an encrypted network, and this node or the other cannot encrypt (see orch doctor)",
-	"forged":              "VXLAN from a task to a node: only nodes may send it",
-	"multicast":           "multicast or broadcast from a task: networks do not carry them; list the peers by name (tasks.NAME)",
-	"blocked":             "from a blocked address to a published port",
-	"not-allowed":         "from or to a client that a published port does not allow",
-	"over-limit":          "a new connection beyond a client's limit",
-	"not-in-reach":        "from a task to a destination that its x-orch.reach does not list",
-	"too-big":             "too big for the tunnel, and the sender cannot be told (see orch doctor)",
+	"not-member":                 "a packet for the overlay from an address that is no node of the cluster",
+	"malformed":                  "a member's packet to the VXLAN port that is truncated, or is no VXLAN",
+	label.DropNotEncapsulated:    "from or to a task's address, from outside the cluster",
+	"spoofed":                    "a task sent from an address that is not its own, or used a loopback address",
+	"isolated":                   "from a task to one that shares no network with it",
+	"internal":                   "to the outside, from a task on internal networks only",
+	label.DropUnknownDestination: "from a task to an unused address of the pool",
+	"no-backend":                 "from a task to a virtual IP without an available backend",
+	"not-here":                   "to a task that is not on this node, or not any more",
+	"unsupported":                "from a task: a protocol or IP option that tasks cannot use",
+	"fragment":                   "a fragment of a datagram whose first fragment was not seen",
+	"fragment-order":             "a datagram whose fragments came out of order, and so went to different receivers",
+	"collision":                  "a flow whose client port collides with others, and no other port was free",
+	"no-route":                   "this node has no route to the other node or client",
+	"rewrite":                    "the kernel could not resize the packet (out of memory?)",
+	"moving":                     "from a task, possibly a reply, while flows are copied to maps of another version: it is sent again",
+	"in-clear":                   "VXLAN that was not encrypted, to a task on an encrypted network",
+	"not-encrypted":              "to or from a task on an encrypted network, and this node or the other cannot encrypt (see orch doctor)",
+	"forged":                     "VXLAN from a task to a node: only nodes may send it",
+	"multicast":                  "multicast or broadcast from a task: networks do not carry them; list the peers by name (tasks.NAME)",
+	"blocked":                    "from a blocked address to a published port",
+	"not-allowed":                "from or to a client that a published port does not allow",
+	"over-limit":                 "a new connection beyond a client's limit",
+	"not-in-reach":               "from a task to a destination that its x-orch.reach does not list",
+	"too-big":                    "too big for the tunnel, and the sender cannot be told (see orch doctor)",
 }
 
 // Drops lists all drop reasons, the most frequent first.

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/bpf"
+	"github.com/orch-dev/orch/internal/label"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -98,8 +99,8 @@ func (v *view) describeFlow(id flowID, flags bpf.OrchSeen, seen uint32) *api.Net
 
 // isLater compares two connections of a client that has used its port again, and has reached another backend.
 func isLater(a, b *api.NetFlow) bool {
-	if (a.State == "closed") != (b.State == "closed") {
-		return b.State == "closed"
+	if (a.State == label.FlowClosed) != (b.State == label.FlowClosed) {
+		return b.State == label.FlowClosed
 	}
 	return a.Idle < b.Idle
 }
@@ -107,15 +108,15 @@ func isLater(a, b *api.NetFlow) bool {
 func flowState(proto uint8, seen bpf.OrchSeen) string {
 	switch {
 	case proto == unix.IPPROTO_UDP:
-		return "open"
+		return label.FlowOpen
 	case isOver(seen):
-		return "closed"
+		return label.FlowClosed
 	case seen&bothFins != 0:
-		return "closing"
+		return label.FlowClosing
 	case seen&bpf.OrchSeenSEEN_ESTABLISHED != 0:
-		return "established"
+		return label.FlowEstablished
 	}
-	return "opening"
+	return label.FlowOpening
 }
 
 // serviceAt names the service that a flow goes to: by a port on one address, by virtual IP,

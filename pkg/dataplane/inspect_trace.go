@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/bpf"
+	"github.com/orch-dev/orch/internal/label"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -130,7 +131,7 @@ func (t *tracer) isInside(addr netip.Addr) bool {
 // fromOutside is from_uplink of uplink.h.
 func (t *tracer) fromOutside() error {
 	if t.isInside(t.req.Addr) {
-		return t.drop("not-encapsulated")
+		return t.drop(label.DropNotEncapsulated)
 	}
 	key, fe, ok := t.published(false)
 	if !ok {
@@ -187,7 +188,7 @@ func (t *tracer) toPool(task bpf.OrchEndpoint) error {
 	other, ok := t.endpoints[t.p.daddr]
 	switch {
 	case !ok:
-		return t.drop("unknown-destination")
+		return t.drop(label.DropUnknownDestination)
 	case !t.shareNetwork(task.Netset, other.Netset):
 		return t.drop("isolated")
 	case t.outOfReach():

@@ -3,6 +3,7 @@ package dockerview
 import (
 	"github.com/moby/moby/api/types/events"
 
+	"github.com/orch-dev/orch/internal/label"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -27,7 +28,7 @@ func Event(e *api.ClusterEvent) *events.Message {
 
 // actions are Docker's names of events.
 var actions = map[string]events.Action{
-	"joined": events.ActionCreate, "created": events.ActionCreate, "removed": events.ActionRemove,
+	label.EventJoined: events.ActionCreate, label.EventCreated: events.ActionCreate, label.EventRemoved: events.ActionRemove,
 	string(api.TaskRunning): events.ActionStart, string(api.TaskShutdown): events.ActionStop,
 	string(api.TaskComplete): events.ActionDie, string(api.TaskFailed): events.ActionDie,
 	string(api.TaskRejected): events.ActionDie, string(api.TaskOrphaned): events.ActionDie,

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/label"
 	"github.com/orch-dev/orch/internal/manual"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
@@ -241,7 +242,7 @@ func backupWarnings(answers *api.Answers[api.NodeFacts]) (findings []Finding) {
 
 // unanswered reports a node that the manager could not ask. The error is text, as the manager sent it.
 func unanswered(name, problem string) Finding {
-	if strings.Contains(problem, "its certificate expired") {
+	if strings.Contains(problem, label.CertificateExpired) {
 		f := bad(Fail, fmt.Sprintf("the leader replaces it within a minute, or says why not in `journalctl -u orch -g certificate`. If it cannot: "+
 			"`orch node rm --await-volumes %s` on a manager; then `orch leave --force` and `orch join TOKEN` on %[1]s", name), "%s", problem)
 		f.See = seeRefused

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orch-dev/orch/internal/label"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -41,9 +42,9 @@ func (e Evidence) Examine(pool netip.Prefix, view *api.Snapshot) *api.PoolFacts 
 			continue
 		}
 		switch from, to := d.Last.Source.Addr(), d.Last.Destination.Addr(); {
-		case d.Reason == "not-encapsulated" && a.services[from] != "":
+		case d.Reason == label.DropNotEncapsulated && a.services[from] != "":
 			others = append(others, api.UsedAddr("the sender", from))
-		case d.Reason == "unknown-destination" && view != nil && a.neverUsed(to): // without a view, all are unknown
+		case d.Reason == label.DropUnknownDestination && view != nil && a.neverUsed(to): // without a view, all are unknown
 			others = append(others, api.UsedAddr("a task's destination", to))
 		}
 	}

@@ -42,7 +42,7 @@ func (s Sources) collectNode(ch chan<- prometheus.Metric) {
 }
 
 func collectRaft(ch chan<- prometheus.Metric, s consensus.Stats) {
-	for _, state := range []string{"leader", "follower", "candidate"} {
+	for _, state := range []string{consensus.StateLeader, "follower", "candidate"} {
 		ch <- flag(raftState, s.State == state, state)
 	}
 	ch <- gauge(raftTerm, float64(s.Term))

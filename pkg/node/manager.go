@@ -196,7 +196,7 @@ func (g *manager) isLeftOut(view *api.Snapshot, now time.Time) bool {
 	if group.DiskFaults[g.self.Node] != "" { // the disk explains why the log is behind
 		return false
 	}
-	return group.State != "leader" && view.Index > group.LastIndex && now.Sub(group.LastContact) > leftOutAfter
+	return group.State != consensus.StateLeader && view.Index > group.LastIndex && now.Sub(group.LastContact) > leftOutAfter
 }
 
 const (

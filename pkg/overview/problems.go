@@ -5,8 +5,8 @@ package overview
 import (
 	"fmt"
 	"slices"
-	"strings"
 
+	"github.com/orch-dev/orch/internal/label"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -208,10 +208,12 @@ func FullDisk(node string, disks []api.DiskUsage) (_ Problem, full bool) {
 // Failed reports whether an event is bad news.
 func Failed(e api.ClusterEvent) bool {
 	switch e.What {
-	case string(api.TaskFailed), string(api.TaskRejected), string(api.TaskOrphaned), string(api.NodeDown), "warning":
+	case string(api.TaskFailed), string(api.TaskRejected), string(api.TaskOrphaned), string(api.NodeDown), label.EventWarning:
 		return true
+	case label.EventUpdatePaused, string(api.RollbackRunning), string(api.RollbackPaused), string(api.RollbackComplete):
+		return e.Kind == api.KindService
 	}
-	return e.Kind == api.KindService && (strings.HasPrefix(e.What, "roll") || strings.HasSuffix(e.What, "paused"))
+	return false
 }
 
 // Latest returns at most limit matching events, newest first.

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/orch-dev/orch/internal/label"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/pki"
 )
@@ -245,7 +246,7 @@ func explain(err error) error {
 	case errors.As(err, &record):
 		return fmt.Errorf("the server there does not speak TLS: %w", err)
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired && invalid.Cert.NotAfter.Before(time.Now()):
-		return fmt.Errorf("its certificate expired on %s (see `orch info` there): %w", invalid.Cert.NotAfter.Local().Format("2006-01-02 at 15:04"), err)
+		return fmt.Errorf("%s on %s (see `orch info` there): %w", label.CertificateExpired, invalid.Cert.NotAfter.Local().Format("2006-01-02 at 15:04"), err)
 	case errors.As(err, &authority):
 		return fmt.Errorf("it is not a node of this cluster: %w", err)
 	case errors.As(err, &host):

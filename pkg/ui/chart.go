@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/label"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 )
@@ -111,7 +112,7 @@ const maxMarkedDeploys, maxNamedDeploys = 200, 5
 
 // isDeploy reports whether an event is the start of a service's version.
 func isDeploy(e *api.ClusterEvent) bool {
-	return e.Kind == api.KindService && slices.Contains([]api.Action{api.ActionCreated, api.ActionUpdated, api.ActionRollingBack}, api.Action(e.What))
+	return e.Kind == api.KindService && slices.Contains([]string{label.EventCreated, label.EventUpdated, string(api.RollbackRunning)}, e.What)
 }
 
 // sparklines draws the last minutes of CPU of all objects of a kind, by name.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/label"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 )
@@ -101,7 +102,7 @@ func (v *visit) talks() (t talks) {
 func (t *talk) add(f *api.NetFlow) {
 	t.Clients[f.Client.Addr()] = true
 	t.Recent++
-	if !strings.HasPrefix(f.State, "clos") {
+	if f.State != label.FlowClosing && f.State != label.FlowClosed {
 		t.Open++
 	}
 }

@@ -53,7 +53,7 @@ var rules = map[string]rule{
 
 	// Planners.
 	"loadbalancer":     {pure: true, ours: []string{"pkg/api"}},
-	"pkg/ipam":         {pure: true, ours: []string{"pkg/api"}},
+	"pkg/ipam":         {pure: true, ours: []string{"internal/label", "pkg/api"}},
 	"pkg/addrset":      {pure: true},
 	"pkg/network":      {pure: true, ours: []string{"pkg/addrset", "pkg/api", "loadbalancer"}},
 	"pkg/outlier":      {pure: true, ours: []string{"pkg/api", "loadbalancer"}},
@@ -65,8 +65,8 @@ var rules = map[string]rule{
 	"pkg/seal":         {pure: true},
 	"pkg/acme/certs":   {pure: true, ours: []string{"pkg/api"}},
 	"pkg/backup":       {pure: true, ours: []string{"pkg/api", "pkg/seal"}},
-	"pkg/doctor":       {pure: true, ours: []string{"internal/manual", "internal/hostneeds", "pkg/api", "pkg/overview"}},
-	"pkg/overview":     {pure: true, ours: []string{"pkg/api"}},
+	"pkg/doctor":       {pure: true, ours: []string{"internal/label", "internal/manual", "internal/hostneeds", "pkg/api", "pkg/overview"}},
+	"pkg/overview":     {pure: true, ours: []string{"internal/label", "pkg/api"}},
 	"pkg/volume":       {pure: true, ours: []string{"pkg/api"}},
 	"pkg/find":         {pure: true, ours: []string{"pkg/api"}},
 	// Planners that run other planners.
@@ -78,10 +78,12 @@ var rules = map[string]rule{
 	"pkg/sizing":    {pure: true},
 	// The daemon and the command line share these rules.
 	"internal/hostneeds": {pure: true},
+	// Words that one package writes and another branches on.
+	"internal/label": {pure: true},
 	// Names the pages of the manual in messages.
 	"internal/manual": {pure: true},
 	// Translates to the types of Docker's API.
-	"pkg/dockerview": {pure: true, ours: []string{"pkg/api"}, outside: []string{"github.com/moby/moby/api"}},
+	"pkg/dockerview": {pure: true, ours: []string{"internal/label", "pkg/api"}, outside: []string{"github.com/moby/moby/api"}},
 	"pkg/dockerspec": {pure: true, ours: []string{"pkg/api", "pkg/compose", "pkg/dockerview"}, outside: []string{"github.com/moby/moby/api", "github.com/distribution/reference"}},
 	// compose-go logs through logrus, which must be silenced.
 	"pkg/compose": {pure: true, files: true, ours: []string{"pkg/api", "pkg/cron", "pkg/database", "pkg/input", "pkg/compose/proxylabels"}, outside: []string{
@@ -95,7 +97,7 @@ var rules = map[string]rule{
 	// Adapters.
 	"bpf":            {outside: []string{"github.com/cilium/ebpf"}},
 	"consensus":      {ours: []string{"internal/manual", "pkg/api", "pkg/seal", "consensus/store"}, outside: []string{"github.com/hashicorp/raft", "github.com/hashicorp/raft-wal", "go.etcd.io/bbolt", "github.com/hashicorp/go-hclog"}},
-	"pkg/dataplane":  {ours: []string{"pkg/api", "bpf", "loadbalancer", "pkg/atomicfile", "pkg/dataplane/pins"}, outside: []string{"github.com/cilium/ebpf", "github.com/vishvananda/netlink", "github.com/safchain/ethtool"}},
+	"pkg/dataplane":  {ours: []string{"internal/label", "pkg/api", "bpf", "loadbalancer", "pkg/atomicfile", "pkg/dataplane/pins"}, outside: []string{"github.com/cilium/ebpf", "github.com/vishvananda/netlink", "github.com/safchain/ethtool"}},
 	"pkg/dns":        {ours: []string{"pkg/api", "pkg/input"}, outside: []string{"github.com/miekg/dns"}},
 	"pkg/door":       {ours: []string{"pkg/api", "loadbalancer", "pkg/ballast", "pkg/outlier", "pkg/addrset", "pkg/door/http1", "pkg/door/wire"}, outside: []string{"github.com/klauspost/compress", "github.com/pires/go-proxyproto", "github.com/quic-go/quic-go", "github.com/tg123/go-htpasswd"}},
 	"pkg/fence":      {ours: []string{"pkg/api"}},
@@ -113,7 +115,7 @@ var rules = map[string]rule{
 	"pkg/usage":      {ours: []string{"pkg/api"}, outside: []string{"github.com/prometheus/procfs"}},
 	"pkg/tree":       {ours: []string{"internal/hostneeds", "pkg/api", "pkg/priority"}, outside: []string{"github.com/docker/go-units"}},
 	"pkg/history":    {ours: []string{"pkg/api"}},
-	"pkg/rpc":        {ours: []string{"pkg/api", "pkg/pki"}, outside: []string{"connectrpc.com/connect"}},
+	"pkg/rpc":        {ours: []string{"internal/label", "pkg/api", "pkg/pki"}, outside: []string{"connectrpc.com/connect"}},
 
 	// The daemon's end of the front door's socket, and the messages on it.
 	"pkg/door/keeper": {ours: []string{"pkg/api", "loadbalancer", "pkg/outlier", "pkg/door/wire"}},
@@ -163,7 +165,7 @@ var rules = map[string]rule{
 	"pkg/control/attach":           {ours: feature()},
 	"pkg/control/images":           {ours: feature(), outside: []string{"github.com/docker/go-units"}},
 	"pkg/control/members":          {ours: feature("pkg/leader", "pkg/reboot")},
-	"pkg/control/observe":          {ours: feature("pkg/history", "pkg/internal/audit", "pkg/resume", "consensus/store")},
+	"pkg/control/observe":          {ours: feature("internal/label", "pkg/history", "pkg/internal/audit", "pkg/resume", "consensus/store")},
 	"pkg/control/resources":        {ours: feature()},
 	"pkg/control/services":         {ours: feature("pkg/control/images", "pkg/control/internal/pace", "pkg/overview", "pkg/reboot"), outside: []string{"github.com/docker/go-units"}},
 	"pkg/control/settings":         {ours: feature("pkg/backup", "pkg/leader", "pkg/seal")},
@@ -215,7 +217,7 @@ var rules = map[string]rule{
 	"pkg/resume": {ours: []string{"pkg/api", "pkg/rpc"}},
 
 	// The web page, a client of the API like the command line.
-	"pkg/ui": {ours: []string{"pkg/api", "pkg/acme/certs", "pkg/change", "pkg/overview", "pkg/pki", "pkg/plain", "pkg/resume", "pkg/rpc"}, outside: []string{"golang.org/x/net/netutil"}},
+	"pkg/ui": {ours: []string{"internal/label", "pkg/api", "pkg/acme/certs", "pkg/change", "pkg/overview", "pkg/pki", "pkg/plain", "pkg/resume", "pkg/rpc"}, outside: []string{"golang.org/x/net/netutil"}},
 
 	// The command line talks to a daemon, and knows nothing of what runs in one.
 	"cmd/orch": {

@@ -99,11 +99,14 @@ func oldLeader(err error, what string) error {
 	return err
 }
 
+// copySession is Session.What of `orch cp`.
+var copySession, _ = (&api.AttachRequest{Copy: &api.Copy{}}).Describe()
+
 // OpenTask records a user's access to a task. A manager calls it for the user.
 func (s *Server) OpenTask(ctx context.Context, req *api.OpenTaskRequest) (*api.OpenedTask, error) {
 	return feature.Respond(ctx, s.Manager, func(snap *api.Snapshot) ([]api.Change, *api.OpenedTask, error) {
 		t, err := findRunning(snap, req.Task)
-		if req.Session.What == "cp" && api.CodeOf(err) == api.CodeConflict {
+		if req.Session.What == copySession && api.CodeOf(err) == api.CodeConflict {
 			t, err = findEnded(snap, req.Task, err)
 		}
 		if err != nil {

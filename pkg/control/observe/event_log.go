@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/consensus/store"
+	"github.com/orch-dev/orch/internal/label"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/history"
 )
@@ -194,13 +195,13 @@ func (s *Server) recordFor(ctx context.Context, watch *store.Watch) error {
 func networkEvents(before *api.Network, c *api.Change, emit func(what, why string)) {
 	switch n := c.Network; {
 	case c.Delete:
-		emit("removed", "")
+		emit(label.EventRemoved, "")
 	case before == nil:
-		emit("created", "")
+		emit(label.EventCreated, "")
 	case n.Removing && !before.Removing: // the leader removes the network later, and that event has no author
 		emit("removing", "")
 	case before.Internal != n.Internal || before.Encrypted != n.Encrypted:
-		emit("updated", "")
+		emit(label.EventUpdated, "")
 	}
 }
 
@@ -208,10 +209,10 @@ func networkEvents(before *api.Network, c *api.Change, emit func(what, why strin
 func fileEvents(before *api.File, c *api.Change, emit func(what, why string)) {
 	switch {
 	case c.Delete:
-		emit("removed", "")
+		emit(label.EventRemoved, "")
 	case before == nil:
-		emit("created", "")
+		emit(label.EventCreated, "")
 	case !maps.Equal(before.Labels, c.File.Labels):
-		emit("updated", "")
+		emit(label.EventUpdated, "")
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/consensus/store"
+	"github.com/orch-dev/orch/internal/label"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/wait"
@@ -96,13 +97,13 @@ func eventsOf(snap *api.Snapshot, deltas []store.Delta, now time.Time) *api.Even
 			switch {
 			case c.Node != nil && c.Delete:
 				event.Name = c.Node.Hostname
-				emit("removed", "")
+				emit(label.EventRemoved, "")
 			case c.Node != nil:
 				event.Name = c.Node.Hostname
 				nodeEvents(before.Node, c.Node, emit)
 			case c.Service != nil && c.Delete:
 				event.Name, event.Stack = c.Service.Spec.Name, c.Service.Stack
-				emit("removed", "")
+				emit(label.EventRemoved, "")
 			case c.Service != nil:
 				event.Name, event.Stack = c.Service.Spec.Name, c.Service.Stack
 				serviceEvents(before.Service, c.Service, emit)
@@ -127,7 +128,7 @@ func eventsOf(snap *api.Snapshot, deltas []store.Delta, now time.Time) *api.Even
 
 func nodeEvents(before, n *api.Node, emit func(what, why string)) {
 	if before == nil {
-		emit("joined", "as a "+string(n.Role))
+		emit(label.EventJoined, "as a "+string(n.Role))
 		return
 	}
 	if n.State != before.State {
@@ -142,7 +143,7 @@ func nodeEvents(before, n *api.Node, emit func(what, why string)) {
 		emit(map[api.Role]string{api.RoleManager: "promoted", api.RoleWorker: "demoted"}[n.Role], "")
 	}
 	if !maps.Equal(n.Labels, before.Labels) {
-		emit("updated", "its labels")
+		emit(label.EventUpdated, "its labels")
 	}
 }
 
@@ -154,7 +155,7 @@ func serviceEvents(before, svc *api.Service, emit func(what, why string)) {
 		return
 	}
 	if before == nil {
-		emit("created", "")
+		emit(label.EventCreated, "")
 		return
 	}
 	was, is := before.Spec.Replicas, svc.Spec.Replicas
@@ -168,22 +169,29 @@ func serviceEvents(before, svc *api.Service, emit func(what, why string)) {
 	case before.HookRun != nil && svc.HookRun != nil && !slices.Equal(before.HookRun.Env, svc.HookRun.Env):
 		emit("triggered", "a holder or the entrances have changed")
 	case !reflect.DeepEqual(before.Spec, svc.Spec) && !rollsBack:
-		emit("updated", "")
+		emit(label.EventUpdated, "")
 	}
 	if before.InCanary() && svc.Update.Running() && !svc.Update.IsRollback() && !svc.Update.Canary && svc.SpecVersion == before.SpecVersion {
 		emit("promoted", "")
 	}
 	if u := svc.Update; u != nil && u.Verdict != nil && (before.Update == nil || !reflect.DeepEqual(u.Verdict, before.Update.Verdict)) {
-		emit("warning", u.Verdict.Why)
+		emit(label.EventWarning, u.Verdict.Why)
 	}
 	// The start of an update is the event "updated" above; its tasks have events of their own.
 	if u := svc.Update; u != nil && u.State != api.UpdateRunning && (before.Update == nil || u.State != before.Update.State) {
-		what := string(u.State)
-		if !u.IsRollback() {
-			what = "update " + what
-		}
-		emit(what, u.Message)
+		emit(updateEvent(u), u.Message)
 	}
+}
+
+// updateEvent names the event for the new state of an update or a rollback.
+func updateEvent(u *api.UpdateStatus) string {
+	switch {
+	case u.IsRollback():
+		return string(u.State)
+	case u.State == api.UpdatePaused:
+		return label.EventUpdatePaused
+	}
+	return "update " + string(u.State)
 }
 
 // newRun returns the run that a change adds to a job, or nil.
@@ -196,7 +204,7 @@ func newRun(before, job *api.Service) *api.JobRun {
 // taskEvents reports that a task runs, its warnings, and how it ended.
 func taskEvents(before, t *api.Task, emit func(what, why string)) {
 	if before != nil && t.Status.Warning(before.Status) != "" {
-		emit("warning", t.Status.Warning(before.Status))
+		emit(label.EventWarning, t.Status.Warning(before.Status))
 	}
 	state := t.Status.State
 	if before != nil && before.Status.State == state || state != api.TaskRunning && !state.Terminal() {

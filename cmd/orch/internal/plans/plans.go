@@ -62,7 +62,7 @@ func dependsOnBuild(s api.PlannedService, all []api.PlannedService) bool {
 		return false
 	}
 	owner := slices.IndexFunc(all, func(o api.PlannedService) bool { return api.IsStepName(s.Name, o.Name) })
-	if owner >= 0 && len(s.Fields) == 1 && s.Fields[0].Field == "forced restarts" {
+	if owner >= 0 && len(s.Fields) == 1 && s.Fields[0].Field == change.FieldForced {
 		return dependsOnBuild(all[owner], all)
 	}
 	return !slices.ContainsFunc(s.Fields, func(f api.FieldChange) bool { return f.To != change.Unbuilt.ID })

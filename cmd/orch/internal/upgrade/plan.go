@@ -128,16 +128,18 @@ func order(steps []Step, nodes []api.NodeEntry) {
 			steps[i].Node = *n
 		}
 	}
-	parts := []string{"worker", "manager", "leader"}
+	parts := []string{string(api.RoleWorker), string(api.RoleManager), partLeader}
 	slices.SortFunc(steps, func(a, b Step) int {
 		return cmp.Or(slices.Index(parts, a.Part())-slices.Index(parts, b.Part()), cmp.Compare(a.Node.Hostname, b.Node.Hostname))
 	})
 }
 
+const partLeader = "leader"
+
 // Part is the node's role, or "leader".
 func (s *Step) Part() string {
 	if s.Node.Leader {
-		return "leader"
+		return partLeader
 	}
 	return string(s.Node.Role)
 }
