@@ -136,6 +136,20 @@ var (
 	fenced = regexp.MustCompile("(?s)```text\n.*?```")
 )
 
+// typedCommands returns the orch commands of a page. The words after "--" are a command of their own, as in
+// `orch lab exec n1 -- orch node ls`.
+func typedCommands(page string) (commands []string) {
+	for _, match := range typed.FindAllStringSubmatch(page, -1) {
+		line, _, _ := strings.Cut(match[1], " #")
+		outer, inner, _ := strings.Cut(line, " -- ")
+		commands = append(commands, outer)
+		if strings.HasPrefix(inner, "orch ") {
+			commands = append(commands, inner)
+		}
+	}
+	return commands
+}
+
 // Each command in the docs and in the advice of orch doctor exists, with its flags.
 func TestDocsNameRealCommands(t *testing.T) {
 	top, _ := filepath.Glob("../../docs/*.md") // the only error is a bad pattern
@@ -159,8 +173,7 @@ func TestDocsNameRealCommands(t *testing.T) {
 			t.Fatal(err)
 		}
 		indented := fenced.ReplaceAllStringFunc(string(text), func(block string) string { return strings.ReplaceAll(block, "\n", "\n    ") })
-		for _, match := range typed.FindAllStringSubmatch(indented, -1) {
-			line, _, _ := strings.Cut(match[1], " #")
+		for _, line := range typedCommands(indented) {
 			words := strings.Fields(strings.TrimRight(line, "\\,.;:)"))
 			cmd, rest, err := root.Find(words[1:])
 			if err != nil || cmd.HasSubCommands() && len(rest) > 0 && !strings.HasPrefix(rest[0], "-") {
