@@ -112,6 +112,9 @@ func (w *world) makePromise(b *api.VolumeBackup) {
 	if previous := w.previousBackup(p); previous != nil && !w.data.snapshots[b.ID].rows.has(w.data.snapshots[previous.ID].rows) {
 		previous.forever = "it is the last one before a restore or an empty start"
 	}
+	if last := all.lastWithFiles(p); last != nil && !b.VolumeEmpty { // it stays for one more keep
+		last.keep = max(last.keep, b.At.Sub(last.At).Truncate(time.Second)+p.keep)
+	}
 	all.backups = append(slices.DeleteFunc(all.backups, func(o *promise) bool { return o.ID == b.ID }), p)
 	slices.SortFunc(all.backups, func(a, b *promise) int { return volumerecords.CompareBackups(a.VolumeBackup, b.VolumeBackup) })
 }
@@ -138,6 +141,20 @@ func (all *promises) series(of *promise) []*promise {
 	return slices.DeleteFunc(slices.Clone(all.backups), func(p *promise) bool {
 		return p.Volume != of.Volume || p.Imported || !volumerecords.SameSeries(p.VolumeBackup, of.VolumeBackup)
 	})
+}
+
+// lastWithFiles returns the last backup with files of a series, if empty ones follow it. Otherwise it returns nil.
+func (all *promises) lastWithFiles(of *promise) *promise {
+	series := all.series(of)
+	if len(series) == 0 || !series[len(series)-1].VolumeEmpty {
+		return nil
+	}
+	for _, p := range slices.Backward(series) {
+		if !p.VolumeEmpty {
+			return p
+		}
+	}
+	return nil
 }
 
 // age counts back from the newest backup. An outage counts as one late backup.
@@ -174,6 +191,8 @@ func (w *world) reasonToStay(p *promise) string {
 		return ""
 	case p.forever != "":
 		return p.forever
+	case all.lastWithFiles(p) == p:
+		return "it is the last one with files"
 	case age <= keep:
 		return fmt.Sprintf("it is %v old, and was to stay for %v", age, keep)
 	case all.policies[p.Volume] == nil && keep == p.keep:

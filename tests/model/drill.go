@@ -28,8 +28,14 @@ type drill struct {
 }
 
 func allDrills() []drill {
-	return slices.Concat(clusterDrills, serviceDrills, dataDrills, databaseDrills, warningDrills, waitDrills, drainDrills, mirrorDrills, survivorDrills, rebootDrills, outageDrills, silenceDrills, awaitedDrills, verifyDrills, breakInDrills)
+	return slices.Concat(
+		clusterDrills, serviceDrills, dataDrills, databaseDrills, warningDrills, waitDrills, drainDrills, mirrorDrills, survivorDrills,
+		rebootDrills, outageDrills, silenceDrills, awaitedDrills, verifyDrills, breakInDrills, clientDrills, protectionDrills,
+	)
 }
+
+// title is the name of the drill's test.
+func (d drill) title() string { return strings.TrimSpace(string(d.code) + " " + d.name) }
 
 // drillSeed has no nodes of the last release.
 const drillSeed = 1
@@ -53,13 +59,13 @@ func (d drill) day() day {
 // runDrills shows each drill that fails.
 func runDrills(t *testing.T, cli CommandLine, traced bool) {
 	for _, d := range allDrills() {
-		t.Run(strings.TrimSpace(string(d.code)+" "+d.name), func(t *testing.T) {
+		t.Run(d.title(), func(t *testing.T) {
 			result := d.day().live(t, cli, traced)
 			if result.violation != nil || traced {
 				fmt.Fprintln(t.Output(), strings.Join(result.lines, "\n"))
 			}
 			if result.violation != nil {
-				t.Errorf("it breaks %q", result.violation.invariant)
+				t.Errorf("it breaks %q: %s", result.violation.invariant, result.violation.text)
 			}
 		})
 	}
@@ -182,6 +188,13 @@ func (d drilling) typeAdvised(text, words string) {
 		return
 	}
 	d.violate(adviceMends, "no command with %q is advised in: %s", words, text)
+}
+
+// holds checks a fact that belongs to an invariant.
+func (d drilling) holds(promised invariant, what string, isTrue bool) {
+	if !isTrue {
+		d.violate(promised, "this is not true: %s", what)
+	}
 }
 
 // expect checks what the advice has promised.

@@ -66,6 +66,10 @@ var awaitedDrills = []drill{
 		d.onlyOn(d.node(2), func() { d.mustSucceed(d.deploy(d.anyDoor(), bankWith(composeVolume{}))) })
 		d.cutManager(25*time.Second, func() { d.expectNoProblemSays("orch volume forget") })
 	}},
+	{name: "nobody is told to restore an awaited volume", run: func(d drilling) {
+		d.openBank(hourly)
+		d.cutManager(25*time.Second, func() { d.expectNoProblemSays("orch volume restore") })
+	}},
 	{name: "the only manager is cut off during a global deploy", run: func(d drilling) {
 		d.node(2).engine.setHung(true)
 		d.node(3).engine.setHung(true)
@@ -125,7 +129,7 @@ func (d drilling) loseManagersInTurn() {
 		m.powerOff()
 		d.say("# %v loses power", m)
 		isAwaited := d.within(15*time.Second, func() bool { return d.nodeOf(m).IsAwaited() })
-		d.keeps("the leader does not wait for one lost node", !isAwaited)
+		d.holds(waitEnds, "the leader does not wait for one lost node", !isAwaited)
 		m.powerOn()
 	}
 }

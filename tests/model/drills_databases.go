@@ -46,7 +46,7 @@ var databaseDrills = []drill{
 		d.check("the plan advises no move", !strings.Contains(plan.stdout+plan.stderr, "--move-volumes"))
 		d.mustFail("without the database in the anonymous volume", "volume move shop_data --node n3 --yes")
 		d.mustFail("without the database in the anonymous volume", "node drain n2 --move-volumes --yes")
-		d.check("the database is on n2", d.serversMachine() == d.node(2))
+		d.holds(staysWithFiles, "the database is on n2", d.serversMachine() == d.node(2))
 		d.mustSucceed(d.deployText(rightlyPlacedFile("{}")))
 		d.must("volume move shop_data --node n3 --yes")
 	}},
@@ -58,10 +58,10 @@ var databaseDrills = []drill{
 		d.door = new(on(d.machineOf(d.anyMirror().Second.Node)))
 		home.powerOff()
 		d.sleep(d.ctx, time.Minute)
-		d.check("no server runs", !d.anyServerRuns())
+		d.holds(staysWithFiles, "no server runs", !d.anyServerRuns())
 		home.powerOn()
 		d.expectRunning("shop_db", "db:1")
-		d.check("the database is with its files", d.serversMachine() == home)
+		d.holds(staysWithFiles, "the database is with its files", d.serversMachine() == home)
 
 		d.sleep(d.ctx, time.Minute)
 		home.powerOff()

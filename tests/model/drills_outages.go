@@ -1,6 +1,9 @@
 package model
 
-import "strings"
+import (
+	"strings"
+	"time"
+)
 
 // inOutage returns a drill's step that deploys the stack site, and then runs some damages and acts.
 func inOutage(l layout, steps ...func(*site)) func(drilling) {
@@ -31,8 +34,11 @@ var outageDrills = []drill{
 	{name: "a rollback undoes ports alone", run: inOutage(anywhere, (*site).undoPorts)},
 	{name: "a fix passes a dependency", run: inOutage(anywhere, (*site).breakOnlyDB, (*site).followNoDeps)},
 	{name: "no flag passes a migration", run: blockedByMigration},
+	{name: "a rollback passes a dependency", run: inOutage(anywhere, (*site).breakOnlyDB, (*site).rollBackWeb)},
+	{name: "a restart keeps both versions of a paused update", run: inOutage(anywhere, (*site).pauseUpdate, (*site).restartEachVersion)},
 	{name: "a repair succeeds", run: inOutage(anywhere, (*site).breakAll, (*site).repairDB)},
 	{name: "a repair resumes an update", run: inOutage(anywhere, (*site).pauseUpdate, (*site).breakAll, (*site).repairDB)},
+	{name: "a slow repair resumes an update", run: inOutage(anywhere, (*site).pauseUpdate, (*site).breakAll, (*site).repairSlowly)},
 	{name: "a scale-down spreads", run: inOutage(anywhere, (*site).crowdLowSlots, (*site).scaleDown)},
 	{name: "a deploy names the update that it resumes", run: inOutage(anywhere, (*site).pauseUpdate, (*site).scaleByDeploy)},
 	{name: "a paused service scales", run: inOutage(anywhere, (*site).pauseUpdate, (*site).scaleWeb)},
@@ -58,6 +64,29 @@ func (st *site) followNoDeps() {
 		}
 	}
 	st.violate(adviceMends, "%v does not advise --no-deps:\n%s%s", waiting, waiting.stdout, waiting.stderr)
+}
+
+// restartEachVersion restarts web, whose update a user has paused. Each slot must keep its image.
+func (st *site) restartEachVersion() {
+	st.sleep(st.ctx, 10*time.Second) // the last replaced task ends
+	before := st.running(siteWeb)
+	st.restartWeb()
+	for _, c := range before {
+		if st.lacking(siteWeb, []int{c.task.Slot}, c.task.Spec.Image) != 0 {
+			st.violate(changeStaysBack, "after the restart, the slot of %v does not run %s", c, c.task.Spec.Image)
+		}
+	}
+}
+
+// repairSlowly holds up the database's engine, so that healing starts a task of web before the repair has ended.
+func (st *site) repairSlowly() {
+	engine := st.machinesWhere(st.hasData)[0].engine
+	engine.setHung(true)
+	st.spawn(func() {
+		st.sleep(st.ctx, 15*time.Second)
+		engine.setHung(false)
+	})
+	st.repairDB()
 }
 
 // crowdLowSlots puts web's first two slots on one machine, and further ones on the others.
@@ -86,6 +115,13 @@ func blockedByMigration(d drilling) {
 	blocked := d.deployText(file("2"))
 	d.mustSay(blocked, "service shop_web waits for a dependency that is down (shop_db): its migration")
 	d.check("no flag is advised for web", !strings.Contains(blocked.stderr, "--no-deps shop_web"))
+	d.orch("service update --detach --no-deps shop_web")
+	d.sleep(d.ctx, time.Minute)
+	for _, c := range d.running("shop_web") {
+		if c.task.Spec.Image != "app:1" {
+			d.violate(changeStaysBack, "%v runs %s before its migration", c, c.task.Spec.Image)
+		}
+	}
 	d.node(3).powerOn()
 	d.expectRunning("shop_web", "app:2")
 }

@@ -258,11 +258,7 @@ var rebootDrills = []drill{
 }
 
 // check is expect for what must be true now.
-func (d drilling) check(what string, isTrue bool) {
-	if !isTrue {
-		d.violate(adviceMends, "this is not true: %s", what)
-	}
-}
+func (d drilling) check(what string, isTrue bool) { d.holds(adviceMends, what, isTrue) }
 
 // addTeam adds a target with the default patience.
 func (d drilling) addTeam() *inbox {

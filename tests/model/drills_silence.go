@@ -57,9 +57,44 @@ var silenceDrills = []drill{
 		d.sleep(d.ctx, api.DaemonPatience-3*time.Second)
 		d.keeps("the tasks wait", len(d.runningTasks()) == 1)
 		d.sleep(d.ctx, 8*time.Second)
-		d.keeps("the tasks are replaced after the wait", len(d.runningTasks()) == 3)
+		d.holds(waitEnds, "the tasks are replaced after the wait", len(d.runningTasks()) == 3)
 		d.node(2).powerOn()
 		d.node(3).powerOn()
+	}},
+	{name: "nodes that were down before do not count", moreWorkers: 2, run: func(d drilling) {
+		d.node(4).powerOff()
+		d.node(5).powerOff()
+		d.sleep(d.ctx, time.Minute)
+		d.must("service create --name web --replicas 3 app:1")
+		before := d.runningTasks()
+		d.cutManager(10*time.Second, func() {})
+		d.sleep(d.ctx, time.Minute)
+		d.keeps("the same tasks run", slices.Equal(before, d.runningTasks()))
+		d.node(4).powerOn()
+		d.node(5).powerOn()
+	}},
+	{name: "the wait outlasts a change of leader", managers: 3, moreWorkers: 4, run: func(d drilling) {
+		d.must("service create --name web --replicas 7 app:1")
+		before, leader := d.runningTasks(), d.leader()
+		managers, workers := d.machines[:3], d.machines[3:]
+		d.setCut(managers, workers, true)
+		d.sleep(d.ctx, 2*api.DefaultLease)
+		leader.restartDaemon()
+		d.sleep(d.ctx, 3*api.DefaultLease)
+		d.setCut(managers, workers, false)
+		d.sleep(d.ctx, 10*time.Second)
+		d.keeps("the same tasks run", slices.Equal(before, d.runningTasks()))
+	}},
+	{name: "a mirror stays while its primary is silent with most nodes", mirrors: true, moreWorkers: 2, run: func(d drilling) {
+		d.must("node drain n1")
+		first := d.openFreeMirror()
+		heard := []*machine{d.node(1), d.machineOf(first.Second.Node)}
+		silent := d.machinesWhere(func(m *machine) bool { return !slices.Contains(heard, m) })
+		d.setCut(heard, silent, true)
+		d.sleep(d.ctx, 20*time.Second)
+		d.keeps("the mirror has not failed over", d.anyMirror().Primary == first.Primary)
+		d.setCut(heard, silent, false)
+		d.must("node activate n1")
 	}},
 	{name: "nobody is told of a machine that boots late", managers: 3, run: func(d drilling) {
 		d.must("notify add team https://hooks.invalid/team --after 2s")
@@ -87,9 +122,9 @@ var silenceDrills = []drill{
 			return
 		}
 		d.typeAdvised(problems[at].Why, "orch node drain")
-		d.keeps("the drained node's task is replaced", d.within(5*time.Second, func() bool { return len(d.runningTasks()) == 2 }))
+		d.holds(waitEnds, "the drained node's task is replaced", d.within(5*time.Second, func() bool { return len(d.runningTasks()) == 2 }))
 		d.must("node rm n3")
-		d.keeps("the removed node's task is replaced", d.within(5*time.Second, func() bool { return len(d.runningTasks()) == 3 }))
+		d.holds(waitEnds, "the removed node's task is replaced", d.within(5*time.Second, func() bool { return len(d.runningTasks()) == 3 }))
 		d.node(2).powerOn()
 		d.node(3).powerOn()
 	}},
@@ -116,8 +151,4 @@ func (d drilling) runningTasks() (ids []api.TaskID) {
 	return ids
 }
 
-func (d drilling) keeps(what string, isTrue bool) {
-	if !isTrue {
-		d.violate(silenceSpares, "this is not true: %s", what)
-	}
-}
+func (d drilling) keeps(what string, isTrue bool) { d.holds(silenceSpares, what, isTrue) }
