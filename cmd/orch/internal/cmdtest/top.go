@@ -27,21 +27,21 @@ func Wanted(refs []string, known ...string) error {
 // ServeTop answers as a manager of the cluster would. While gone is set, it fails.
 func ServeTop(t *testing.T, c *overview.Cluster, gone *atomic.Bool) (host string) {
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcUsage, func(context.Context, *api.UsageRequest) (*api.ClusterUsage, error) { return c.Usage, nil })
-	rpc.Handle(mux, api.ProcNodes, func(context.Context, *api.NodesRequest) (*api.NodeList, error) {
+	rpc.Serve(mux, api.CallUsage, func(context.Context, *api.UsageRequest) (*api.ClusterUsage, error) { return c.Usage, nil })
+	rpc.Serve(mux, api.CallNodes, func(context.Context, *api.NodesRequest) (*api.NodeList, error) {
 		return &api.NodeList{Nodes: c.Nodes}, nil
 	})
-	rpc.Handle(mux, api.ProcServices, func(_ context.Context, req *api.ServicesRequest) (*api.ServiceList, error) {
+	rpc.Serve(mux, api.CallServices, func(_ context.Context, req *api.ServicesRequest) (*api.ServiceList, error) {
 		if len(req.Services) == 0 {
 			return &api.ServiceList{Services: c.Services}, nil
 		}
 		return &api.ServiceList{Services: c.Services[:1]}, Wanted(req.Services, "shop_db")
 	})
-	rpc.Handle(mux, api.ProcInfo, func(context.Context, *api.Empty) (*api.Info, error) { return &api.Info{}, nil })
-	rpc.Handle(mux, api.ProcAskDiagnose, func(context.Context, *api.Ask[api.Empty]) (*api.Answers[api.NodeFacts], error) {
+	rpc.Serve(mux, api.CallInfo, func(context.Context, *api.Empty) (*api.Info, error) { return &api.Info{}, nil })
+	rpc.Serve(mux, api.CallAskDiagnose, func(context.Context, *api.Ask[api.Empty]) (*api.Answers[api.NodeFacts], error) {
 		return &api.Answers[api.NodeFacts]{}, nil
 	})
-	rpc.HandleStream(mux, api.ProcEvents, func(_ context.Context, req *api.EventsRequest, send func(*api.Events) error) error {
+	rpc.ServeStream(mux, api.CallEvents, func(_ context.Context, req *api.EventsRequest, send func(*api.Events) error) error {
 		return send(&api.Events{Events: slices.DeleteFunc(slices.Clone(c.Events), func(e api.ClusterEvent) bool { return e.At.Before(req.Since) })})
 	})
 	return "unix://" + clitest.ServeLocal(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
