@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
 )
 
 // The watch continues, ends with success, or fails because waiting longer is useless.
@@ -127,9 +128,34 @@ func TestTroubles(t *testing.T) {
 func TestPrintPublished(t *testing.T) {
 	for replicas, want := range []string{"", "web answers on every node: *:80->8080/tcp\n"} {
 		var out strings.Builder
-		printPublished(&out, &api.ServiceStatus{Name: "web", UpToDate: replicas, Ports: []api.Port{{Published: 80, Target: 8080, Protocol: api.TCP}}}, nil)
+		printPublished(&out, &api.ServiceStatus{Name: "web", UpToDate: replicas, Ports: []api.Port{{Published: 80, Target: 8080, Protocol: api.TCP}}}, doubts{})
 		if out.String() != want {
 			t.Errorf("of %d replicas: %q, want %q", replicas, out.String(), want)
+		}
+	}
+}
+
+// A node that is down is no reason to doubt the other nodes. A node that is up with old plans is one.
+func TestReach(t *testing.T) {
+	node := func(name string, state api.NodeState) api.NodeEntry {
+		return api.NodeEntry{Node: api.Node{Hostname: name, State: state}}
+	}
+	for _, c := range []struct {
+		n3        api.NodeState
+		unawaited []string
+		want      string
+	}{
+		{api.NodeReady, nil, "answers on every node"},
+		{api.NodeDown, nil, "answers on the nodes other than n3"},
+		{api.NodeDown, []string{"n3"}, "answers on the nodes other than n3"},
+		{api.NodeReady, []string{"n3"}, "is published, but requests may fail because of n3"},
+		{api.NodeDown, []string{"n2"}, "is published, but requests may fail because of n2 and n3"},
+	} {
+		web := api.ServiceStatus{Name: "web", Ports: []api.Port{{Published: 80}}}
+		w := &stackWatch{last: &api.StackStatus{Services: []api.ServiceStatus{web}, Unawaited: c.unawaited}}
+		cluster := &overview.Cluster{Nodes: []api.NodeEntry{node("n2", api.NodeReady), node("n3", c.n3)}}
+		if got := w.doubtsIn(cluster).reach(); got != c.want {
+			t.Errorf("n3 is %s, and %q do not confirm: %q, want %q", c.n3, c.unawaited, got, c.want)
 		}
 	}
 }
@@ -137,7 +163,7 @@ func TestPrintPublished(t *testing.T) {
 func TestPrintPublishedAtOneAddress(t *testing.T) {
 	var out strings.Builder
 	port := api.Port{HostIP: netip.MustParseAddr("192.0.2.1"), Published: 80, Target: 8080, Protocol: api.TCP}
-	printPublished(&out, &api.ServiceStatus{Name: "web", UpToDate: 1, Ports: []api.Port{port}}, nil)
+	printPublished(&out, &api.ServiceStatus{Name: "web", UpToDate: 1, Ports: []api.Port{port}}, doubts{})
 	if got, want := out.String(), "web answers on the node with the address: 192.0.2.1:80->8080/tcp\n"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}
@@ -146,7 +172,7 @@ func TestPrintPublishedAtOneAddress(t *testing.T) {
 // The front door's ports say nothing to those who deployed a service with a host name.
 func TestPrintPublishedDoor(t *testing.T) {
 	var out strings.Builder
-	printPublished(&out, &api.ServiceStatus{Name: api.DoorServiceName, UpToDate: 3, Ports: api.DoorPorts}, nil)
+	printPublished(&out, &api.ServiceStatus{Name: api.DoorServiceName, UpToDate: 3, Ports: api.DoorPorts}, doubts{})
 	if got, want := out.String(), "host names, with their certificates: see `orch http ls`\n"; got != want {
 		t.Errorf("%q, want %q", got, want)
 	}

@@ -21,6 +21,7 @@ type doubts struct {
 	warnings []string
 	services map[string]overview.Verdict // those with a problem
 	nodes    []string                    // that may not answer
+	down     []string                    // those of them that are down
 	all      bool                        // any service may be out of reach
 }
 
@@ -40,7 +41,7 @@ func (w *stackWatch) report(cmd *cobra.Command, c *cli.Daemon, took time.Duratio
 	fmt.Fprintf(out, "%s: %s (%.1f s)\n", w.name(), result, took.Seconds())
 	for _, s := range w.last.Services {
 		if d.services[s.Name].Standing != overview.Broken {
-			printPublished(out, &s, d.nodes)
+			printPublished(out, &s, d)
 		}
 		w.printCanary(out, &s)
 	}
@@ -84,6 +85,9 @@ func (w *stackWatch) doubtsIn(cluster *overview.Cluster) doubts {
 			continue
 		}
 		d.nodes, d.all = append(d.nodes, p.Name), d.all || isCut
+		if !isCut {
+			d.down = append(d.down, p.Name)
+		}
 		d.warnings = append(d.warnings, fmt.Sprintf("node %s has a problem (%s): %s; `orch doctor` says what to do", p.Name, p.State, p.Why))
 	}
 	for i := range cluster.Services {
@@ -110,8 +114,20 @@ func outcome(services []api.ServiceStatus) string {
 	return "no task runs"
 }
 
-// printPublished prints where a running service answers. doubtful are the nodes that may not answer.
-func printPublished(out io.Writer, s *api.ServiceStatus, doubtful []string) {
+// reach says where a port answers that is published on all nodes. A node that is down disturbs no other node.
+func (d doubts) reach() string {
+	troubled := slices.DeleteFunc(slices.Clone(d.nodes), func(node string) bool { return slices.Contains(d.down, node) })
+	switch {
+	case len(d.nodes) == 0:
+		return "answers on every node"
+	case len(troubled) == 0:
+		return "answers on the nodes other than " + overview.Enumerate(d.nodes, "and")
+	}
+	return "is published, but requests may fail because of " + overview.Enumerate(d.nodes, "and")
+}
+
+// printPublished prints where a running service answers.
+func printPublished(out io.Writer, s *api.ServiceStatus, d doubts) {
 	if isAdded(s.Name) {
 		fmt.Fprintln(out, "host names, with their certificates: see `orch http ls`")
 		return
@@ -130,10 +146,8 @@ func printPublished(out io.Writer, s *api.ServiceStatus, doubtful []string) {
 	if s.UpToDate > 0 && len(atAddress) > 0 {
 		fmt.Fprintf(out, "%s answers on the node with the address: %s\n", s.Name, overview.Ports(atAddress))
 	}
-	if s.UpToDate > 0 && len(everywhere) > 0 && len(doubtful) > 0 {
-		fmt.Fprintf(out, "%s is published, but requests may fail because of %s: %s\n", s.Name, overview.Enumerate(doubtful, "and"), overview.Ports(everywhere))
-	} else if s.UpToDate > 0 && len(everywhere) > 0 {
-		fmt.Fprintf(out, "%s answers on every node: %s\n", s.Name, overview.Ports(everywhere))
+	if s.UpToDate > 0 && len(everywhere) > 0 {
+		fmt.Fprintf(out, "%s %s: %s\n", s.Name, d.reach(), overview.Ports(everywhere))
 	}
 	if s.UpToDate > 0 && len(host) > 0 {
 		fmt.Fprintf(out, "%s answers on its tasks' nodes: %s\n", s.Name, overview.Ports(host))

@@ -149,7 +149,7 @@ func (w *stackWatch) nodeWarnings(status *api.StackStatus) (warnings []string) {
 	for _, node := range status.Unawaited {
 		if !slices.Contains(w.unawaited, node) {
 			w.unawaited = append(w.unawaited, node)
-			warnings = append(warnings, "node "+node+" does not confirm changes, and may send clients to tasks that have stopped: `orch doctor` says what to do")
+			warnings = append(warnings, "node "+node+" does not confirm changes; if it still runs, it may send clients to tasks that have stopped: `orch doctor` says what to do")
 		}
 	}
 	return warnings
