@@ -58,6 +58,7 @@ lab up
 heading "The blog, deployed from its compose file"
 on n1 orch deploy -c examples/blog/compose.yaml blog
 note '"only one machine has the data" is true so far. A backup and a second copy follow below.'
+note '"orch-http" is the reverse proxy for blog.internal, which orch has added.'
 echo
 on n1 orch node ls
 note '"IF LOST" is a forecast for each machine. "data-loss" marks the one with the posts.'
@@ -201,6 +202,10 @@ cat <<EOF
   $ORCH lab$named kill n3
   $ORCH lab$named exec n1 -- orch doctor
   $ORCH lab$named start n3
+
+To deploy a compose file of your own, use any image of \`docker image ls\`, such as blog-web:1, blog-web:2 or blog-db:1:
+
+  $ORCH lab$named exec n1 -- orch deploy -c YOUR.yaml NAME
 
 Take it down with:
 

@@ -124,9 +124,11 @@ func newExecCommand(name *string) *cobra.Command {
 		Use:   "exec NODE|client -- COMMAND [ARGUMENT...]",
 		Short: "Run a command on a node, or on the client outside of the cluster",
 		Long: `Run a command in the network namespace of a node or of the client. On a node, ORCH_HOST is set so
-that orch commands talk to that node. The exit status is the command's.`,
+that orch commands talk to that node. The command sees this machine's files and your current
+directory. The exit status is the command's.`,
 		Example: `  orch lab exec client -- curl -s http://10.201.0.12:8080/
-  orch lab exec n2 -- orch node ls`,
+  orch lab exec n2 -- orch node ls
+  orch lab exec n1 -- orch deploy -c compose.yaml shop`,
 		Args: cli.AtLeastArgs(2, "a node, or client, and a command"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			l, err := lab.Open(*name)
