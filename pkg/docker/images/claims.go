@@ -38,7 +38,7 @@ type Existing map[string]bool
 
 // Existing returns the images that the engine has now, including intermediate images.
 func (i *Store) Existing(ctx context.Context) (Existing, error) {
-	list, err := i.cli().ImageList(ctx, client.ImageListOptions{All: true})
+	list, err := i.list(ctx, client.ImageListOptions{All: true})
 	existing := make(Existing)
 	for _, image := range list.Items {
 		existing[image.ID] = true

@@ -45,7 +45,7 @@ func (i *Store) recordEarlier(ctx context.Context) error {
 	if _, err := os.Stat(i.copiesDir()); !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	list, err := i.cli().ImageList(ctx, client.ImageListOptions{})
+	list, err := i.list(ctx, client.ImageListOptions{})
 	if err != nil {
 		return dockerd.Wrap("list images", err)
 	}

@@ -141,7 +141,7 @@ func (i *Store) recognize(ctx context.Context, config []byte) (bool, error) {
 
 // eachImage calls do for every image of the engine until do returns false.
 func (i *Store) eachImage(ctx context.Context, do func(client.ImageInspectResult) bool) error {
-	list, err := i.cli().ImageList(ctx, client.ImageListOptions{All: true})
+	list, err := i.list(ctx, client.ImageListOptions{All: true})
 	if err != nil {
 		return dockerd.Wrap("list images", err)
 	}

@@ -24,7 +24,7 @@ type inventory struct {
 }
 
 func (i *Store) readInventory(ctx context.Context) (*inventory, error) {
-	images, err := i.cli().ImageList(ctx, client.ImageListOptions{All: true})
+	images, err := i.list(ctx, client.ImageListOptions{All: true})
 	if err != nil {
 		return nil, dockerd.Wrap("list images", err)
 	}

@@ -96,7 +96,7 @@ func (i *Store) keepOfTask(ctx context.Context, spec *api.TaskSpec, image client
 
 // KeepClaimed makes all claimed images outlive the move of their tags. It is for the images that version 0.5 or older has added.
 func (i *Store) KeepClaimed(ctx context.Context) error {
-	list, err := i.cli().ImageList(ctx, client.ImageListOptions{})
+	list, err := i.list(ctx, client.ImageListOptions{})
 	if err != nil {
 		return dockerd.Wrap("list images", err)
 	}
@@ -116,7 +116,7 @@ func (i *Store) KeepClaimed(ctx context.Context) error {
 // and so forgets its claims. An image without another tag keeps the second one, because the engine would delete the image.
 func (i *Store) RemoveSecondTags(ctx context.Context) error {
 	op := "remove the tags " + keptRepository
-	list, err := i.cli().ImageList(ctx, client.ImageListOptions{})
+	list, err := i.list(ctx, client.ImageListOptions{})
 	if err != nil {
 		return dockerd.Wrap(op, err)
 	}

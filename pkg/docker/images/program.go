@@ -119,7 +119,7 @@ func (i *Store) RemovePrograms(ctx context.Context) error { return i.removeProgr
 
 func (i *Store) removePrograms(ctx context.Context, but string) error {
 	op := "remove images " + programRepository
-	found, err := i.cli().ImageList(ctx, client.ImageListOptions{Filters: client.Filters{}.Add("reference", programRepository)})
+	found, err := i.list(ctx, client.ImageListOptions{Filters: client.Filters{}.Add("reference", programRepository)})
 	if err != nil {
 		return dockerd.Wrap(op, err)
 	}
