@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/feature/notify/news"
 	volumerecords "github.com/orch-dev/orch/pkg/volume"
 )
 
@@ -136,11 +137,37 @@ func stackInName(name string) string { return name[:max(strings.IndexAny(name, "
 func (d deed) toRecords() string {
 	for _, r := range touched(d.before.Records, d.after.Records) {
 		svc := d.before.Services[api.ServiceID(r.ID)]
-		if r.Kind != "volume" && (svc == nil || !d.ownsService(svc)) {
+		if r.Kind != "volume" && (svc == nil || !d.ownsService(svc)) && !d.announcesLapse(r) {
 			return "changed the record " + string(r.Key())
 		}
 	}
 	return ""
+}
+
+// announcesLapse reports whether a record belongs to a target's queue, and the deed has only added to that queue the
+// message that one of the deployer's stacks has lost protection.
+func (d deed) announcesLapse(r *api.Record) bool {
+	const queueKind = "notification queue"
+	if r.Kind != queueKind && r.Kind != "notification codes" {
+		return false
+	}
+	messagesIn := func(snap *api.Snapshot) []news.Message {
+		var queue struct{ Messages []news.Message }
+		if record := snap.Records[api.RecordKey(queueKind+"/"+r.ID)]; record != nil {
+			must(json.Unmarshal(record.Value, &queue))
+		}
+		return queue.Messages
+	}
+	was, is := messagesIn(d.before), messagesIn(d.after)
+	if len(is) == 0 || len(is) < len(was) {
+		return false
+	}
+	earlier, last := is[:len(is)-1], is[len(is)-1]
+	wasQueued := func(m news.Message) bool {
+		return slices.ContainsFunc(was, func(old news.Message) bool { return reflect.DeepEqual(old, m) })
+	}
+	isOtherNews := slices.ContainsFunc(earlier, func(m news.Message) bool { return !wasQueued(m) })
+	return !isOtherNews && !wasQueued(last) && last.Event == news.ProtectionEnded && d.owns(last.Stack)
 }
 
 // toVolumes checks the copies and policies of others, and the lives of all backups: only an admin shortens those.
