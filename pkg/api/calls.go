@@ -272,6 +272,8 @@ type ServiceStatus struct {
 
 	// Steady is nil unless the update is paused or waits for a dependency. It is Converged for tasks of any version.
 	Steady *bool `json:"steady,omitempty"`
+	// HeldAtOne: such an update adds replicas to a singleton. They start only when it goes on.
+	HeldAtOne bool `json:"heldAtOne,omitempty"`
 	// Restarting: a task that a user has restarted has not ended yet.
 	Restarting bool `json:"restarting,omitempty"`
 	// Unrouted: the service has no host name.

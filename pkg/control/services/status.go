@@ -218,6 +218,8 @@ func noteProgress(status *api.ServiceStatus, snap *api.Snapshot, svc *api.Servic
 		surplus--
 	}
 	status.Steady = new(slots.serving == len(slots.occupied) && surplus == 0 && slots.leaving == 0)
+	isOldSingleton := func(t *api.Task) bool { return runs(t) && t.Spec.Singleton && t.SpecVersion < svc.SpecVersion }
+	status.HeldAtOne = surplus < 0 && slices.ContainsFunc(tasks, isOldSingleton)
 }
 
 // withoutUnfinishedSuccessors leaves out the new tasks that do not run yet, and whose slot's old task still does. They may

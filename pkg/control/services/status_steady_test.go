@@ -42,6 +42,22 @@ func TestSteadyBesidePausedUpdate(t *testing.T) {
 	}
 }
 
+// No second task starts beside a singleton, so a command must not wait for one.
+func TestHeldAtOne(t *testing.T) {
+	for _, isSingleton := range []bool{true, false} {
+		snap := state()
+		svc := snap.Services["web"]
+		svc.Update = &api.UpdateStatus{State: api.UpdatePaused, Message: "failed"}
+		old := &api.Task{
+			ID: "old", ServiceID: "web", Slot: 1, Desired: api.DesiredRun, SpecVersion: svc.SpecVersion - 1,
+			Spec: api.TaskSpec{Singleton: isSingleton}, Status: api.TaskStatus{State: api.TaskRunning},
+		}
+		if got := serviceStatus(snap, svc, []*api.Task{old}, 7, t0).HeldAtOne; got != isSingleton {
+			t.Errorf("singleton: %v, but HeldAtOne is %v", isSingleton, got)
+		}
+	}
+}
+
 func BenchmarkStatusWithoutNodes(b *testing.B) {
 	snap := state()
 	svc := snap.Services["web"]

@@ -192,6 +192,16 @@ func TestFailuresAfterRepair(t *testing.T) {
 	}
 }
 
+// Scaling does not wait for replicas that a paused update of a singleton holds back.
+func TestScalingOfAHeldSingleton(t *testing.T) {
+	w := &stackWatch{Goal: Goal{Services: []string{"db"}, Beside: map[string]bool{"db": true}}, show: func(*api.StackStatus) {}, now: time.Now}
+	db := api.ServiceStatus{Name: "db", Desired: 3, Running: 1, Steady: new(false), HeldAtOne: true, Update: &api.UpdateStatus{State: api.UpdatePaused}}
+	err := w.assess(&api.StackStatus{Services: []api.ServiceStatus{db}})
+	if err == nil || !strings.Contains(err.Error(), "db: 1 of 3 run: its old version is a singleton") {
+		t.Errorf("%v, want an error that names the singleton", err)
+	}
+}
+
 // A repair succeeds when its services run. It never reports an earlier update's failure, nor advises a rollback.
 func TestUpdateOnHoldAfterRepair(t *testing.T) {
 	paused, waits := &api.UpdateStatus{State: api.UpdatePaused}, &api.UpdateStatus{State: api.UpdateRunning}
@@ -199,11 +209,12 @@ func TestUpdateOnHoldAfterRepair(t *testing.T) {
 		db   api.ServiceStatus
 		want error
 	}{
-		"it starts":                    {api.ServiceStatus{Desired: 1, Failures: maxFailures, Update: paused}, nil},
-		"another replica is still old": {api.ServiceStatus{Desired: 2, Running: 2, UpToDate: 1, Update: paused}, errConverged},
-		"the update waits for a step":  {api.ServiceStatus{Desired: 1, Running: 1, Reason: "waits for a step", Update: waits}, errConverged},
-		"no node knows the task yet":   {api.ServiceStatus{Desired: 1, Running: 1, Reason: "an earlier failure", Update: waits}, nil},
-		"the resumed update goes on":   {api.ServiceStatus{Desired: 1, Running: 1, UpToDate: 1, Converged: true, Update: waits}, nil},
+		"it starts":                       {api.ServiceStatus{Desired: 1, Failures: maxFailures, Update: paused}, nil},
+		"another replica is still old":    {api.ServiceStatus{Desired: 2, Running: 2, UpToDate: 1, Update: paused}, errConverged},
+		"a singleton gets no second task": {api.ServiceStatus{Desired: 2, Running: 1, HeldAtOne: true, Update: paused}, errConverged},
+		"the update waits for a step":     {api.ServiceStatus{Desired: 1, Running: 1, Reason: "waits for a step", Update: waits}, errConverged},
+		"no node knows the task yet":      {api.ServiceStatus{Desired: 1, Running: 1, Reason: "an earlier failure", Update: waits}, nil},
+		"the resumed update goes on":      {api.ServiceStatus{Desired: 1, Running: 1, UpToDate: 1, Converged: true, Update: waits}, nil},
 	} {
 		w := &stackWatch{Goal: Goal{Services: []string{"db"}, Repaired: true}, now: time.Now, start: time.Now(), show: func(status *api.StackStatus) {
 			if len(status.Services) != 1 {

@@ -15,7 +15,7 @@ func (w *stackWatch) repaired(status *api.StackStatus) *api.StackStatus {
 	})
 	for i := range own.Services {
 		s := &own.Services[i]
-		runs := s.Running >= s.Desired
+		runs := s.Running >= s.Desired || s.HeldAtOne
 		if s.Update.Paused() || s.Update.Running() && runs && s.UpToDate == 0 && api.ReasonOf(s.Reason) == api.ReasonWaiting {
 			s.Update, s.Converged = nil, runs
 		}

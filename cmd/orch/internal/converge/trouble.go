@@ -42,6 +42,8 @@ func (w *stackWatch) hopeless(status *api.StackStatus) error {
 		case isUnderWay && !w.brought(s):
 		case s.Kept:
 			return fmt.Errorf("%s: %s\n(it is replaced as soon as a node is suitable)%s", s.Name, s.Reason, w.achieved(status))
+		case s.HeldAtOne && w.Beside[s.Name] && !s.Restarting:
+			return fmt.Errorf("%s: %s: its old version is a singleton, so further replicas start only when its update goes on\n(see `orch why %[1]s`)", s.Name, running(s))
 		case s.GaveUp:
 			return w.doesNotRun(status, "its restart policy allows no further attempt; `orch restart "+s.Name+"` tries again")
 		case s.Failures >= maxFailures && (w.brought(s) || w.keepsFailing(s)):
