@@ -115,3 +115,15 @@ func (p *planner) dependenciesOf(svc *api.Service) map[string]*api.Service {
 	}
 	return found
 }
+
+// dropWaiting deletes the tasks that wait for a dependency when their update turns into a rollback. A rollback passes
+// dependencies, so the scheduler would start them.
+func (p *planner) dropWaiting(slots []*slot) {
+	for _, s := range slots {
+		for _, t := range s.active() {
+			if t.Status.State == api.TaskPending && api.ReasonOf(t.Reason) == api.ReasonWaiting {
+				p.retire(t, "the update is rolled back")
+			}
+		}
+	}
+}

@@ -62,6 +62,26 @@ func TestStopFirstWaitsForDependency(t *testing.T) {
 	}
 }
 
+// A rollback passes dependencies, but the tasks of the version that it ends must not. They exist if the mode changes with start-first.
+func TestRollbackFreesNoWaitingTask(t *testing.T) {
+	c, act := migrating(api.FailureRollback)
+	c.service("web", func(s *api.ServiceSpec) { s.Mode, s.Replicas, s.Update.Order = api.ModeGlobal, 0, api.StartFirst })
+	noneIsPlaced := func() {
+		for _, task := range c.snap.Tasks {
+			if task.ServiceID == "web" && task.Spec.Image == "v2" && task.Status.State != api.TaskPending {
+				t.Fatalf("%s is %s without its migration", task.ID, task.Status.State)
+			}
+		}
+	}
+	for range 12 {
+		c.settleWith(noneIsPlaced, act)
+		c.now = c.now.Add(30 * time.Second)
+	}
+	if u := c.snap.Services["web"].Update; !u.IsRollback() {
+		t.Errorf("the update is %s: %s", u.State, u.Message)
+	}
+}
+
 // If the dependency takes too long, the update fails and no task stops.
 func TestStopFirstDependencyTimeout(t *testing.T) {
 	for action, state := range map[api.FailureAction]api.UpdateState{

@@ -22,6 +22,7 @@ func (p *planner) reconcile(stored *api.Service, tasks []*task) {
 	if svc.Update.IsRollback() != stored.Update.IsRollback() {
 		p.services = append(p.services, svc)
 		p.deferSuccessors(wanted)
+		p.dropWaiting(wanted)
 		return // the rollback needs a SpecVersion from the store first
 	}
 	if next := p.promote(svc, wanted, tasks); next != svc {
