@@ -56,10 +56,12 @@ import (
 //go:generate go test . -run ^(TestCommandsPage|TestDockerPage|TestSettingsFile)$ -update
 
 // newRootCommand returns orch with all its commands, in the order in which help shows them.
-func newRootCommand() *cobra.Command { return newCommands(&cli.Daemon{LocalSocket: localSocket}) }
+func newRootCommand() *cobra.Command {
+	return newCommands(&cli.Daemon{LocalSocket: localSocket}, completeArguments)
+}
 
-// newCommands is newRootCommand for a daemon.
-func newCommands(c *cli.Daemon) *cobra.Command {
+// newCommands is newRootCommand for a daemon. addCompletions gets the root, with the commands that are about the cluster.
+func newCommands(c *cli.Daemon, addCompletions func(*cobra.Command, *cli.Daemon)) *cobra.Command {
 	root := cli.NewRoot(c)
 	root.Short = "Run compose files on a cluster of Linux machines"
 	root.Example = `  orch cluster create root@n1 root@n2 root@n3   # install orch through ssh, and form a cluster
@@ -123,7 +125,7 @@ func newCommands(c *cli.Daemon) *cobra.Command {
 		riskcmd.NewCommand(c),
 		netcmd.NewCommand(c),
 	)
-	completeArguments(root, c) // of these commands: those below are about this machine, not the cluster
+	addCompletions(root, c) // the commands below are about this machine
 	add("other", "Other",
 		newDaemonCommand(),
 		newMigrateCommand(c),

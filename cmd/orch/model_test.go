@@ -7,6 +7,8 @@ import (
 	"io"
 	"testing"
 
+	"github.com/spf13/cobra"
+
 	"github.com/orch-dev/orch/cmd/orch/internal/attach"
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/pkg/rpc"
@@ -17,7 +19,8 @@ import (
 func TestModel(t *testing.T) { model.Test(t, runInModel) }
 
 func runInModel(ctx context.Context, daemon *rpc.Client, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	root := newCommands(cli.NewDaemon(daemon))
+	// Cobra keeps the flags' completions for good, and with them the whole day.
+	root := newCommands(cli.NewDaemon(daemon), func(*cobra.Command, *cli.Daemon) {})
 	root.SetIn(stdin)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
