@@ -45,6 +45,14 @@ type absences struct {
 	databases *database.State
 }
 
+// records reads the volumes' records at the first call. Most plans need none.
+func (a *absences) records() *volume.Records {
+	if a.volumes == nil {
+		a.volumes = volume.Read(a.snap)
+	}
+	return a.volumes
+}
+
 type slotID struct {
 	service api.ServiceID
 	api.SlotKey
@@ -108,13 +116,13 @@ func (a *absences) dataObstacle(t *api.Task, node *api.Node) string {
 	if work := a.snap.HoldOn(t, node); work != "" {
 		return "it makes way for " + work
 	}
-	if a.volumes == nil {
-		a.volumes, a.databases = volume.Read(a.snap), database.Read(a.snap, nil)
+	if a.databases == nil {
+		a.databases = database.Read(a.snap, nil)
 	}
 	if a.databases.Overtaken(t, node) {
 		return "another database server has got its directory"
 	}
-	if name := a.volumes.Superseded(t, node); name != "" {
+	if name := a.records().Superseded(t, node); name != "" {
 		return "its copy of the volume " + name + " is no longer the current one"
 	}
 	return ""

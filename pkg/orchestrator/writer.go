@@ -86,7 +86,24 @@ func (p *planner) yieldVolume(t *task) {
 	if work := p.Snapshot.HoldOn(t.Task, node); work != "" {
 		p.relieve(t, "stopped for "+work)
 	}
-	if name, cause := volume.Unmet(t.Task, &node.Info); cause != volume.NoCause && t.Status.State.Before(api.TaskStarting) {
+	if !t.Status.State.Before(api.TaskStarting) {
+		return
+	}
+	if name, cause := p.unmetVolume(t, node); cause != volume.NoCause {
 		p.retire(t, "not started: the volume "+name+" "+cause.Text(node.Hostname))
 	}
+}
+
+// unmetVolume is volume.Unmet with the word of the other nodes. After a restore of the cluster's state, one of them may
+// report newer data when the task has its node already.
+func (p *planner) unmetVolume(t *task, node *api.Node) (name string, cause volume.Cause) {
+	if name, cause = volume.Unmet(t.Task, &node.Info); cause != volume.NoCause {
+		return name, cause
+	}
+	for _, expected := range t.Expects {
+		if p.absences.records().Dispute(expected.Name, t.Slot) != nil {
+			return expected.Name, volume.MovedSince
+		}
+	}
+	return "", volume.NoCause
 }

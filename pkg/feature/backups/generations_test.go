@@ -444,6 +444,21 @@ func TestNewReplicaWaitsForADispute(t *testing.T) {
 	}
 }
 
+// A restored state can place a task before the node with the newer copy has reported.
+func TestPlacedTaskYieldsToADispute(t *testing.T) {
+	c := newCluster(t, oneDatabase)
+	restore := c.saveState()
+	c.until(api.TransferDone, request(api.TransferMove, "n2"))
+	restore()
+	c.runs()
+	tasks := api.Sorted(c.snap().Tasks)
+	placed := *tasks[slices.IndexFunc(tasks, func(t *api.Task) bool { return t.Status.State == api.TaskPending })]
+	placed.NodeID, placed.Status.State, placed.Expects = "n1", api.TaskAssigned, []api.ExpectedVolume{{Name: "shop_data"}}
+	c.commit([]api.Change{{Task: &placed}}, nil)
+	c.settle()
+	c.runs()
+}
+
 // The newer copy has gone with its disk, and there is no backup to restore.
 func TestAdviceForADisputeWithoutBackup(t *testing.T) {
 	c := newCluster(t, oneDatabase)
