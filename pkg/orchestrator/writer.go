@@ -101,7 +101,7 @@ func (p *planner) unmetVolume(t *task, node *api.Node) (name string, cause volum
 		return name, cause
 	}
 	for _, expected := range t.Expects {
-		if p.absences.records().Dispute(expected.Name, t.Slot) != nil {
+		if p.absences.records().IsOutdated(expected.Name, t.Slot, node.ID) {
 			return expected.Name, volume.MovedSince
 		}
 	}

@@ -65,6 +65,17 @@ func (r *Records) Dispute(name string, slot int) (dispute *Dispute) {
 	return dispute
 }
 
+// IsOutdated reports whether the nodes' reports tell of newer data for a slot than its copy on a node. The copy then has
+// a dispute, or its directory was given to other slots.
+func (r *Records) IsOutdated(name string, slot int, node api.NodeID) bool {
+	if r.Dispute(name, slot) != nil {
+		return true
+	}
+	c := r.Get(name).find(node, slot)
+	isGivenUp := c != nil && c.Abandoned && !r.IsMirrored(name)
+	return r.isRestored() && isGivenUp && r.Elsewhere(name, slot, node) != ""
+}
+
 // disputeWithRetired is Dispute for data that has gone into a mirror while the node of its plain copy was away. A mirror
 // has no stamps, so its retired copy is the only trace.
 func (r *Records) disputeWithRetired(c *Copy) *Dispute {

@@ -39,3 +39,21 @@ func TestDisputeKeepsNoStampFromOtherSlots(t *testing.T) {
 		t.Error(diff)
 	}
 }
+
+// After the time of the state, slot 1 has moved from n1 to n2, and slot 2 has taken its old directory.
+func TestCopyThatWasGivenAwayIsOutdated(t *testing.T) {
+	node := func(id api.NodeID, slot int, number uint64) *api.Node {
+		stamp := api.VolumeStamp{Generation: api.Generation{Number: number, Origin: number}, Slots: []int{slot}, Latest: number}
+		return &api.Node{ID: id, Hostname: string(id), State: api.NodeReady, Info: api.NodeInfo{Volumes: []string{"data"}, Stamps: map[string]api.VolumeStamp{"data": stamp}}}
+	}
+	r := Read(&api.Snapshot{Cluster: &api.Cluster{Epoch: 1}, Nodes: map[api.NodeID]*api.Node{"n1": node("n1", 2, 30), "n2": node("n2", 1, 20)}})
+	r.byName["data"] = &Volume{Name: "data", Copies: []Copy{{
+		VolumeCopy: api.VolumeCopy{Volume: "data", Node: "n1", Slot: 1, Abandoned: true},
+		Content:    Content{Generation: api.Generation{Number: 10, Origin: 10}},
+	}}}
+	for id, want := range map[api.NodeID]bool{"n1": true, "n2": false} {
+		if got := r.IsOutdated("data", 1, id); got != want {
+			t.Errorf("slot 1 is outdated on %s: %v, want %v", id, got, want)
+		}
+	}
+}
