@@ -92,7 +92,7 @@ func (d *day) attempt(a aim, args ...string) result {
 		d.counts["commands failed by their fault"]++
 	}
 	if forecast != nil && mild {
-		forecast.compare(r)
+		forecast.compare(r, victim)
 	}
 	return r
 }

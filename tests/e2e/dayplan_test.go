@@ -43,11 +43,14 @@ func (d *day) foretell(asked string, args []string) *forecast {
 }
 
 // compare checks that the command has done what its plan said. No plan foresees a fault that ends tasks.
-func (f *forecast) compare(r result) {
+func (f *forecast) compare(r result, victim string) {
 	d, t := f.day, f.day.t
 	t.Helper()
 	d.counts["plans compared"]++
-	aboutTheFault := func(warning string) bool { return strings.Contains(warning, "does not confirm changes") } // which began after the plan
+	aboutTheFault := func(warning string) bool { // which began after the plan
+		isBadPath := strings.Contains(warning, "has a problem (has a bad path)") && strings.Contains(warning, " "+victim+" ")
+		return isBadPath || strings.Contains(warning, "does not confirm changes")
+	}
 	if got := slices.DeleteFunc(sorted(warningsIn(r.output)), aboutTheFault); !slices.Equal(f.warnings, got) {
 		t.Errorf("the command warns %q, and its plan %q", got, f.warnings)
 	}
