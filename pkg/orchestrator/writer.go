@@ -94,8 +94,8 @@ func (p *planner) yieldVolume(t *task) {
 	}
 }
 
-// unmetVolume is volume.Unmet with the word of the other nodes. After a restore of the cluster's state, one of them may
-// report newer data when the task has its node already.
+// unmetVolume returns a volume whose current data the task's node lacks, and the cause. It also uses the other nodes'
+// reports: after a restore of the cluster's state, one of them may report newer data when the task is already placed.
 func (p *planner) unmetVolume(t *task, node *api.Node) (name string, cause volume.Cause) {
 	if name, cause = volume.Unmet(t.Task, &node.Info); cause != volume.NoCause {
 		return name, cause

@@ -137,7 +137,9 @@ func stackInName(name string) string { return name[:max(strings.IndexAny(name, "
 func (d deed) toRecords() string {
 	for _, r := range touched(d.before.Records, d.after.Records) {
 		svc := d.before.Services[api.ServiceID(r.ID)]
-		if r.Kind != "volume" && (svc == nil || !d.ownsService(svc)) && !d.announcesLapse(r) {
+		isOwn := svc != nil && d.ownsService(svc)
+		isAllowed := r.Kind == "volume" || isOwn || d.announcesLapse(r)
+		if !isAllowed {
 			return "changed the record " + string(r.Key())
 		}
 	}
@@ -167,7 +169,9 @@ func (d deed) announcesLapse(r *api.Record) bool {
 		return slices.ContainsFunc(was, func(old news.Message) bool { return reflect.DeepEqual(old, m) })
 	}
 	isOtherNews := slices.ContainsFunc(earlier, func(m news.Message) bool { return !wasQueued(m) })
-	return !isOtherNews && !wasQueued(last) && last.Event == news.ProtectionEnded && d.owns(last.Stack)
+	addsOnlyLast := !isOtherNews && !wasQueued(last)
+	isOwnLapse := last.Event == news.ProtectionEnded && d.owns(last.Stack)
+	return addsOnlyLast && isOwnLapse
 }
 
 // toVolumes checks the copies and policies of others, and the lives of all backups: only an admin shortens those.

@@ -21,7 +21,7 @@ type doubts struct {
 	warnings []string
 	services map[string]overview.Verdict // those with a problem
 	nodes    []string                    // that may not answer
-	down     []string                    // those of them that are down
+	down     []string                    // the names of the nodes that are down
 	all      bool                        // any service may be out of reach
 }
 
