@@ -13,7 +13,7 @@ import (
 // The leader writes each copy's generation beside the data, as a stamp. So the nodes know which copy is the newest,
 // also after the cluster was restored from an earlier state.
 
-// followStamps compares each current copy with the stamp that its node reports.
+// followStamps compares each copy with the stamp that its node reports.
 func (r *Records) followStamps() {
 	for _, v := range r.byName {
 		for i := range v.Copies {
@@ -34,7 +34,49 @@ func (r *Records) followStamps() {
 				c.Content = Content{Generation: stamp.Generation, Stamped: true}
 			}
 		}
+		r.followReturns(v)
 	}
+}
+
+// followReturns makes an abandoned copy the current one if its slot has returned to it after the time of a restored
+// state. While the slot has another current copy, a user chooses: see Dispute.
+func (r *Records) followReturns(v *Volume) {
+	if !r.isRestored() || r.IsMirrored(v.Name) {
+		return
+	}
+	for i := range v.Copies {
+		c := &v.Copies[i]
+		if !r.wasAbandonedEarlier(c) || v.Current(c.Slot) != nil {
+			continue
+		}
+		if stamp, isNewest := r.newestStamp(v, c); isNewest {
+			c.Abandoned, c.Left = false, time.Time{}
+			c.Content = Content{Generation: stamp.Generation, Stamped: true}
+		}
+	}
+}
+
+// wasAbandonedEarlier reports whether a copy was abandoned before the state was restored. A Used of 1 has no time: it
+// marks a directory that a user has given up although no task of the state has had it.
+func (r *Records) wasAbandonedEarlier(c *Copy) bool {
+	return c.Abandoned && c.Used > 1 && c.Used.IsBeforeGroupOf(r.snap.Index)
+}
+
+// newestStamp returns the stamp on a copy's node, and whether neither the state nor another stamp tells of newer data
+// for the copy's slot.
+func (r *Records) newestStamp(v *Volume, c *Copy) (own api.VolumeStamp, isNewest bool) {
+	latest := v.latest(c.Slot) + 1
+	for _, n := range r.snap.Nodes {
+		stamp := n.Info.Stamps[v.Name]
+		if !slices.Contains(stamp.Slots, c.Slot) {
+			continue
+		}
+		latest = max(latest, stamp.Latest)
+		if n.ID == c.Node {
+			own = stamp
+		}
+	}
+	return own, own.Number == latest
 }
 
 // wasGivenAway reports whether a copy's directory has got the data of other slots after the time of a restored state.

@@ -92,6 +92,7 @@ func advance(snap *api.Snapshot, t *api.Transfer, failure error, now time.Time) 
 	switch { // an earlier attempt may have begun, or a mirror may have ended without its files
 	case failure != nil && mustFinish(snap, t) && (!isRefusal(failure) || t.Error != "" || slices.ContainsFunc(t.Volumes, unmade)):
 		t.Error = failure.Error()
+	case hasGoneBack(snap, t) && api.CodeOf(failure) == api.CodeDenied: // the target does not know its new manager yet
 	case failure != nil:
 		return fail(snap, t, failure.Error(), now)
 	case t.Phase == api.TransferCopying:
@@ -105,9 +106,10 @@ func advance(snap *api.Snapshot, t *api.Transfer, failure error, now time.Time) 
 	return nil
 }
 
-// fail ends a transfer. Its target may have got volumes already, which no task may use.
+// fail ends a transfer. Its target may have got volumes already, which no task may use. If the state has gone back, tasks
+// may have used them since, and their stamps decide.
 func fail(snap *api.Snapshot, t *api.Transfer, why string, now time.Time) (changes []api.Change) {
-	if snap.Nodes[t.To] != nil && t.Phase == api.TransferInstalling && !mayHaveFailed(snap, t) {
+	if snap.Nodes[t.To] != nil && t.Phase == api.TransferInstalling && !hasGoneBack(snap, t) {
 		changes = volume.PlanShun(snap, t)
 	}
 	t.Phase, t.Ended, t.Error = api.TransferFailed, now, why
@@ -123,11 +125,14 @@ func mustFinish(snap *api.Snapshot, t *api.Transfer) bool {
 	})
 }
 
-// mayHaveFailed reports whether the outcome of an installing move is unknown, because the state has gone back. Tasks may
-// have written to the source since, or to the target. The move then ends without a verdict, and the stamps decide.
+// hasGoneBack reports whether the cluster was recovered or restored after a transfer had begun.
+func hasGoneBack(snap *api.Snapshot, t *api.Transfer) bool { return t.Epoch != snap.Cluster.Epoch }
+
+// mayHaveFailed reports whether the outcome of an installing transfer is unknown, because the state has gone back. Tasks may
+// have written to the source since, or to the target. The transfer then ends without a verdict, and the stamps decide.
 func mayHaveFailed(snap *api.Snapshot, t *api.Transfer) bool {
-	hasSource := slices.ContainsFunc(t.Volumes, func(v api.TransferVolume) bool { return v.Moved && snap.Nodes[v.From] != nil })
-	return t.Epoch != snap.Cluster.Epoch && hasSource && !mustFinish(snap, t)
+	hasSource := slices.ContainsFunc(t.Volumes, func(v api.TransferVolume) bool { return v.From != t.To && snap.Nodes[v.From] != nil })
+	return hasGoneBack(snap, t) && hasSource && !mustFinish(snap, t)
 }
 
 // isRefusal reports whether a node has refused a request before it changed anything.
@@ -143,7 +148,7 @@ func checkViable(snap *api.Snapshot, t *api.Transfer) error {
 	if t.Phase == api.TransferInstalling && !mayHaveFailed(snap, t) {
 		return nil
 	}
-	if t.Epoch != snap.Cluster.Epoch {
+	if hasGoneBack(snap, t) {
 		return errors.New("the cluster was recovered or restored meanwhile")
 	}
 	for _, v := range t.Volumes {
