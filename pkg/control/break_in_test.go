@@ -195,12 +195,6 @@ func TestBreakInChangesNothingIfItCannotLockOut(t *testing.T) {
 	refuses(connectAs(ada, lost.node.APIAddr()), "call another manager", lost.node.Hostname)
 	refuses(connectAs(ada, m.node.APIAddr()), "orch cluster restore", m.node.Hostname, lost.node.Hostname, other.node.Hostname)
 	other.stop()
-	until(t, "the leader misses the stopped manager", func() error {
-		if m.Members.MayLoseAll([]*api.Node{lost.node}) == nil {
-			return errBehind
-		}
-		return nil
-	})
 	refuses(connectAs(ada, m.node.APIAddr()), "orch cluster recover", lost.node.Hostname)
 }
 

@@ -233,6 +233,9 @@ func (g *group) run(t *testing.T, id api.NodeID, dir, addr string, role api.Role
 		}
 		return &api.ImageStatus{Pullable: req.Ask == api.AskAlways && p.registry.Load(), Digest: "sha256:1"}, nil
 	})
+	rpc.Serve(mux, api.CallRaft, func(context.Context, *api.Empty) (*api.RaftInfo, error) {
+		return &api.RaftInfo{Applied: raft.Stats().AppliedIndex}, nil
+	})
 	running.Go(func() {
 		if err := witnessed(mux, p.sec, p.Server).ServePeers(ctx, hangsUp{listener, t.Context()}, layer.Deliver); err != nil {
 			t.Error(err)

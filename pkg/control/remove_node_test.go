@@ -15,7 +15,6 @@ import (
 
 	"github.com/orch-dev/orch/consensus"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/control/members"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
@@ -239,6 +238,24 @@ func TestManagersThatNeverStarted(t *testing.T) {
 	}
 }
 
+// The leader has a recent sign of life from a manager that has just failed.
+func TestManagerThatHasJustFailed(t *testing.T) {
+	t.Parallel()
+	g := newGroup(t, 3)
+	leader, followers := g.leader(t), g.followers(t)
+	failed, other := followers[0], followers[1]
+	failed.stop()
+	for what, err := range map[string]error{
+		"demote":  leader.setRole(deadline(t), other.node.ID, api.RoleWorker),
+		"node rm": leader.removeNode(deadline(t), other.node.ID, true),
+		"leave":   other.depart(deadline(t), true),
+	} {
+		if api.CodeOf(err) != api.CodeConflict || !strings.Contains(err.Error(), failed.node.Hostname+" does not answer") {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+}
+
 // If the cluster can lose only one more manager, only one of two demotions succeeds.
 func TestDemotedAtTheSameTime(t *testing.T) {
 	t.Parallel()
@@ -248,14 +265,6 @@ func TestDemotedAtTheSameTime(t *testing.T) {
 	down.stop()
 	g.setManagers(slices.DeleteFunc(slices.Clone(g.managers), func(p *peer) bool { return p == down }))
 	leader := g.leader(t)
-	until(t, "the leader misses it", func() error {
-		// The clock would not do: a pause of the leader's process does not count as silence.
-		now := leader.Tracker.Heard(followers[0].node.ID)
-		if now.Sub(leader.Tracker.Heard(down.node.ID)) <= members.AnswersWithin {
-			return fmt.Errorf("it answers")
-		}
-		return nil
-	})
 	var both sync.WaitGroup
 	var refused atomic.Int32
 	for _, p := range followers {

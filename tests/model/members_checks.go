@@ -59,11 +59,11 @@ type quorumWatch struct {
 	reached map[api.NodeID]time.Time
 }
 
-// unnoticed is how long the leader may take a silent manager for one that answers.
-const unnoticed = 5 * time.Second
+// unnoticed is how long the leader relies on a manager's answer: while it waits for the others, and then commits.
+const unnoticed = 2500 * time.Millisecond
 
 var silenceUnnoticed = limit("silent-manager-counts", quorumKept, "reference/cluster.md",
-	"A manager that has failed in the last 5 s may still count as working.")
+	"only one that fails while the command runs may still count as working")
 
 func (q *quorumWatch) tick() {
 	running := q.machinesWhere((*machine).runs)

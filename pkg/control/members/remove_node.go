@@ -2,17 +2,12 @@ package members
 
 import (
 	"context"
-	"strings"
-	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/find"
 )
-
-// AnswersWithin is the longest silence of a manager that still counts towards a quorum.
-const AnswersWithin = 2 * time.Second
 
 // RemoveNode removes a node from the cluster. Its tasks are replaced. Its certificate becomes
 // useless at once.
@@ -45,7 +40,7 @@ func (s *Server) Depart(ctx context.Context, req *api.DepartRequest) (*api.Empty
 	case node == nil:
 		return &api.Empty{}, nil
 	case req.Prepare:
-		if err := s.mayLose(node); err != nil {
+		if err := s.mayLose(ctx, node); err != nil {
 			return nil, err
 		}
 		return feature.Commit(ctx, s.Manager, change.Leave{Node: node.ID, Volumes: req.Volumes}, noResult)
@@ -64,7 +59,7 @@ func noResult(*change.Plan) *api.Empty { return &api.Empty{} }
 func (s *Server) remove(ctx context.Context, node *api.Node, fate api.VolumeFate) error {
 	s.removing.Lock()
 	defer s.removing.Unlock()
-	if err := s.mayLose(node); err != nil {
+	if err := s.mayLose(ctx, node); err != nil {
 		return err
 	}
 	edit := change.RemoveNode{Node: node.ID, Volumes: fate}
@@ -85,7 +80,7 @@ func (s *Server) remove(ctx context.Context, node *api.Node, fate api.VolumeFate
 func (s *Server) LockOut(ctx context.Context, nodes []*api.Node, edit change.Edit) error {
 	s.removing.Lock()
 	defer s.removing.Unlock()
-	if err := s.MayLoseAll(nodes); err != nil {
+	if err := s.MayLoseAll(ctx, nodes); err != nil {
 		return err
 	}
 	if _, err := s.Manager.Plan(s.Replica.Snapshot(), edit); err != nil {
@@ -103,18 +98,6 @@ func (s *Server) LockOut(ctx context.Context, nodes []*api.Node, edit change.Edi
 		if err := s.removeFromGroup(ctx, node); err != nil {
 			return err
 		}
-	}
-	return nil
-}
-
-// MayLoseAll refuses to remove nodes, one after the other, if the managers would have no quorum at some step.
-func (s *Server) MayLoseAll(nodes []*api.Node) error {
-	snap := s.Replica.Snapshot()
-	for _, node := range nodes {
-		if err := s.mayLoseIn(snap, node); err != nil {
-			return err
-		}
-		snap = snap.With([]api.Change{{Node: node, Delete: true}})
 	}
 	return nil
 }
@@ -142,7 +125,7 @@ func (s *Server) demote(ctx context.Context, edit change.UpdateNode) (*api.Updat
 	if _, err := s.Manager.Plan(s.Replica.Snapshot(), edit); err != nil {
 		return nil, err // before leadership is transferred in vain
 	}
-	if err := s.mayLose(node); err != nil {
+	if err := s.mayLose(ctx, node); err != nil {
 		return nil, err
 	}
 	if node.Role == api.RoleManager {
@@ -170,45 +153,4 @@ func (s *Server) transferFrom(ctx context.Context, node *api.Node) error {
 		return api.Errorf(api.CodeUnavailable, "cannot transfer leadership from %s to another manager: %v", node.Hostname, err)
 	}
 	return api.NotDone("another manager is the leader now")
-}
-
-// mayLose refuses to remove or demote a manager if the others would have no quorum. The
-// caller holds s.removing until the state is changed. Otherwise two managers could be
-// removed at the same time, although the cluster can lose only one.
-func (s *Server) mayLose(node *api.Node) error { return s.mayLoseIn(s.Replica.Snapshot(), node) }
-
-func (s *Server) mayLoseIn(snap *api.Snapshot, node *api.Node) error {
-	if node.Role != api.RoleManager {
-		return nil
-	}
-	rest := find.ManagersBut(snap, node.ID)
-	if len(rest) == 0 {
-		return api.Errorf(api.CodeConflict,
-			"%s is the only manager, and the cluster cannot run without one: promote another node first (`orch node promote`), or end the cluster with `orch leave --force` on each node", node.Hostname)
-	}
-	group := s.Replica.Raft.Stats()
-	if !group.Votes(node.ID) {
-		return nil // it has no vote yet, so the quorum does not depend on it
-	}
-	var silent []string
-	for _, n := range rest {
-		switch {
-		case !s.answers(n):
-			silent = append(silent, n.Hostname+" does not answer")
-		case !group.Counts(n):
-			silent = append(silent, n.Hostname+" has no vote yet")
-		}
-	}
-	if answer, quorum := len(rest)-len(silent), api.Quorum(len(rest)); answer < quorum {
-		return api.Errorf(api.CodeConflict,
-			"without %s the cluster would have no quorum: of the others (%d), %d must answer, but only %d would (%s). Bring a manager back, add one, or first remove one that is down (`orch node rm`)",
-			node.Hostname, len(rest), quorum, answer, strings.Join(silent, ", "))
-	}
-	return nil
-}
-
-// answers reports whether a manager was heard from recently.
-func (s *Server) answers(n *api.Node) bool {
-	seen := s.Tracker.Heard(n.ID)
-	return n.ID == s.Node || n.State != api.NodeDown && s.Now().Sub(seen) <= AnswersWithin
 }

@@ -38,7 +38,7 @@ func (s server) describe(ctx context.Context, req *api.BreakInRequest) (*api.Bre
 	if err != nil {
 		return nil, err
 	}
-	if err := s.MayLoseAll(nodes.asNodes()); err != nil {
+	if err := s.MayLoseAll(ctx, nodes.asNodes()); err != nil {
 		return nil, neededByQuorum(snap, nodes, err)
 	}
 	if nodes.areReplaced() {
@@ -57,7 +57,7 @@ func (s server) end(ctx context.Context, req *api.BreakInRequest) (*api.BreakIn,
 	if by := nodes.withID(rpc.CallerOf(ctx).By); by != nil {
 		return nil, api.Errorf(api.CodeInvalid, "this command has reached the leader through %s, which it is to lock out: call another manager", by.Hostname)
 	}
-	if err := s.MayLoseAll(nodes.asNodes()); err != nil {
+	if err := s.MayLoseAll(ctx, nodes.asNodes()); err != nil {
 		return nil, neededByQuorum(snap, nodes, err)
 	}
 	if err := s.lockOut(ctx, nodes); err != nil {
