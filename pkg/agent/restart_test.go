@@ -102,6 +102,35 @@ func TestRestartWithoutLeader(t *testing.T) {
 	}
 }
 
+// The other nodes forget a hint that is not renewed, and only a leader can put the task's end into the state.
+func TestEndWithoutLeaderIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, c, _ := runRestartable(t, nil)
+		hintsWithin := func(d time.Duration) int {
+			c.mu.Lock()
+			c.hints, c.echoes = nil, true
+			c.mu.Unlock()
+			time.Sleep(d)
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			return len(c.hints)
+		}
+		hintsWithin(0)
+		c.setLeader(false)
+		m.set("a", func(s *api.ContainerState) { crash(s); s.SandboxRunning = false })
+		time.Sleep(time.Minute)
+		if hintsWithin(5*time.Second) == 0 {
+			t.Error("the node no longer says that the task has died")
+		}
+
+		c.setLeader(true)
+		time.Sleep(time.Minute)
+		if n := hintsWithin(time.Minute); n > 0 {
+			t.Errorf("%d hints after the state has the end", n)
+		}
+	})
+}
+
 // The container ends after the quorum is lost, and before the leader has noticed that.
 func TestRestartUnderLeaderWithoutQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

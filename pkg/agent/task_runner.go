@@ -106,10 +106,21 @@ func (r *taskRunner) run(ctx context.Context) {
 func (r *taskRunner) step(ctx context.Context, t *api.Task) (finished bool, err error) {
 	r.again = 0
 	finished, err = r.advance(ctx, t)
+	r.repeatEnd(t)
 	if r.status.State.Terminal() && r.status.State != api.TaskOrphaned && !finished { // an orphan may be stopping
 		err = errors.Join(err, r.agent.Runtime.RemoveFiles(r.id)) // an ended task leaves no secrets
 	}
 	return finished, err
+}
+
+// repeatEnd renews the hint that the task has died until the state says so. Without a leader, the other nodes would
+// forget the hint, and send clients to the task again.
+func (r *taskRunner) repeatEnd(t *api.Task) {
+	isUnconfirmed := t != nil && r.status.State.Terminal() && !t.Status.State.Terminal()
+	if isUnconfirmed && r.agent.Gossip.Died()[r.id] {
+		r.agent.Gossip.Broadcast(r.id)
+		r.again = cmp.Or(r.again, heartbeat)
+	}
 }
 
 func (r *taskRunner) advance(ctx context.Context, t *api.Task) (finished bool, err error) {
