@@ -41,9 +41,8 @@ func newExpireCommand(c *cli.Daemon) *cobra.Command {
 		}
 		return call(false, "being deleted", "left")
 	})
-	cmd.Long = `Delete backups before their time. No deploy shortens the life of an existing backup, once all
-managers have version 0.4 or newer. This command gives all backups of a volume its policy's present
-keep and thin, or the time of --keep.
+	cmd.Long = `Delete backups before their time. No deploy shortens the life of an existing backup. This
+command gives all backups of a volume its policy's present keep and thin, or the time of --keep.
 
 The newest backup stays. So do imported backups, and the last one before a restore or an empty
 start: --backup deletes any single backup. The leader then frees the room in the store, and orch
