@@ -151,7 +151,7 @@ type Follower interface {
 
 // Gossip spreads which nodes are alive, and which tasks have just ended.
 type Gossip interface {
-	// Suspects returns the nodes that are believed dead.
+	// Suspects returns the nodes that are believed dead, or that are back without their tasks.
 	Suspects() map[api.NodeID]bool
 	// Died returns the tasks whose end was broadcast.
 	Died() map[api.TaskID]bool

@@ -39,6 +39,7 @@ func FuzzMessage(f *testing.F) {
 func FuzzRole(f *testing.F) {
 	f.Add("n1", []byte("192.0.2.1:2377"))
 	f.Add("n1", []byte("[2001:db8::1%eth0]:2377"))
+	f.Add("n1", []byte("192.0.2.1:2377 emptied"))
 	f.Add("", []byte("192.0.2.1:99999"))
 	f.Add("n1", []byte{0, 0xff})
 	f.Fuzz(func(t *testing.T, name string, meta []byte) {
@@ -55,7 +56,7 @@ func FuzzRole(f *testing.F) {
 				t.Fatalf("%q of %q gave the address %q: %v", meta, name, text, err)
 			}
 			m.SetManager(addr)
-			if again := decodeRole(m.role.NodeMeta(memberlist.MetaMaxSize)); again != addr {
+			if again := decodeMeta(m.own.NodeMeta(memberlist.MetaMaxSize)).manager; again != addr {
 				t.Fatalf("%v was announced as %v", addr, again)
 			}
 		}

@@ -65,7 +65,7 @@ const (
 type Members struct {
 	cfg     Config
 	hints   hints
-	role    role
+	own     ownMeta
 	reports chan []byte
 	ring    *memberlist.Keyring
 	list    atomic.Pointer[memberlist.Memberlist] // nil until Run listens
@@ -73,6 +73,8 @@ type Members struct {
 	echoes  sync.Map // the channel of each running Echo, by its token
 
 	transport memberlist.Transport // set by tests; nil: UDP and TCP
+
+	announcing sync.Mutex // held from a change of own until memberlist has it
 
 	ending sync.Mutex // orders Leave and the end of Run: memberlist panics if it leaves after its shutdown
 	ended  bool
@@ -85,9 +87,9 @@ type Members struct {
 
 // peer is the latest information on a node.
 type peer struct {
-	alive   bool
-	addr    string         // its gossip address, host:port
-	manager netip.AddrPort // its API address if it is a manager, otherwise invalid
+	alive bool
+	addr  string // its gossip address, host:port
+	meta
 }
 
 // New returns a member that does nothing until Run.
@@ -108,6 +110,7 @@ func New(cfg Config) (*Members, error) {
 	}
 	m := &Members{cfg: cfg, ring: ring, peers: map[api.NodeID]peer{}, silent: map[string]bool{}}
 	m.reports = make(chan []byte, reportsWaiting)
+	m.own.Store(&meta{})
 	m.hints.init(cfg.Log, m.size)
 	return m, nil
 }
@@ -119,11 +122,10 @@ func New(cfg Config) (*Members, error) {
 // Run does not announce its end, so that other nodes ignore a restart within a second. A node
 // that leaves the cluster calls Leave first.
 func (m *Members) Run(ctx context.Context, peers func() []string) error {
-	list, err := memberlist.Create(m.config())
+	list, err := m.listen()
 	if err != nil {
-		return fmt.Errorf("gossip on %s port %d: %w", m.cfg.BindAddr, m.cfg.Port, err)
+		return err
 	}
-	m.list.Store(list)
 
 	tick := time.NewTicker(rejoinInterval)
 	defer tick.Stop()
@@ -143,6 +145,17 @@ func (m *Members) Run(ctx context.Context, peers func() []string) error {
 	}
 }
 
+func (m *Members) listen() (*memberlist.Memberlist, error) {
+	m.announcing.Lock()
+	defer m.announcing.Unlock()
+	list, err := memberlist.Create(m.config())
+	if err != nil {
+		return nil, fmt.Errorf("gossip on %s port %d: %w", m.cfg.BindAddr, m.cfg.Port, err)
+	}
+	m.list.Store(list)
+	return list, nil
+}
+
 func (m *Members) config() *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
 	c.Name = string(m.cfg.ID)
@@ -160,7 +173,7 @@ func (m *Members) config() *memberlist.Config {
 	c.DeadNodeReclaimTime = time.Second
 	c.Logger = log.New(debugLog{m.cfg.Log}, "", 0)
 	c.Events = events{m}
-	c.Delegate = delegate{&m.hints, &m.role, m.reports, m.takeEcho}
+	c.Delegate = delegate{&m.hints, &m.own, m.reports, m.takeEcho}
 	return c
 }
 
@@ -253,7 +266,7 @@ func (m *Members) Isolated() bool {
 	return list != nil && list.GetHealthScore() >= worstHealth
 }
 
-// Changed returns a channel that is closed when the results of Alive, Unanswered or Managers change.
+// Changed returns a channel that is closed when the results of Alive, Unanswered, Emptied or Managers change.
 // Call it before them, to miss no change in between.
 func (m *Members) Changed() <-chan struct{} { return m.changes.Changed() }
 
@@ -279,7 +292,7 @@ func (m *Members) note(id string, now peer) {
 type events struct{ *Members }
 
 func (e events) NotifyJoin(n *memberlist.Node) {
-	e.note(n.Name, peer{alive: true, addr: n.Address(), manager: decodeRole(n.Meta)})
+	e.note(n.Name, peer{alive: true, addr: n.Address(), meta: decodeMeta(n.Meta)})
 }
 func (e events) NotifyUpdate(n *memberlist.Node) { e.NotifyJoin(n) }
 func (e events) NotifyLeave(n *memberlist.Node)  { e.note(n.Name, peer{}) }
@@ -287,7 +300,7 @@ func (e events) NotifyLeave(n *memberlist.Node)  { e.note(n.Name, peer{}) }
 // delegate implements memberlist.Delegate.
 type delegate struct {
 	*hints
-	*role
+	*ownMeta
 	reports  chan<- []byte
 	takeEcho func(msg []byte)
 }

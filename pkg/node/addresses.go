@@ -14,7 +14,7 @@ func (m *member) newAddressKeeper() *addresses.Keeper {
 	return addresses.NewKeeper(addresses.Config{
 		Node: m.self.Node, Gossip: m.gossip.members, Serving: m.agent.Serving, Removed: m.agent.Refused,
 		Uplink: m.network.uplink.Name, IsEntrance: m.isEntrance, ServeAddress: m.network.ServeAddress,
-		Flows: &flows.Keeper{Node: m.self.Node, View: m.view, Suspects: m.gossip.Suspects, Peers: m.peers, Dataplane: m.network, Log: log},
+		Flows: &flows.Keeper{Node: m.self.Node, View: m.view, Suspects: m.gossip.dead, Peers: m.peers, Dataplane: m.network, Log: log},
 		Host:  addresses.ThisHost(m.addressFile()), Log: log,
 	})
 }

@@ -43,6 +43,15 @@ func newGossip(b base, members *membership.Members, view func() *api.Snapshot, r
 
 // Suspects implements agent.Gossip.
 func (g *gossip) Suspects() map[api.NodeID]bool {
+	suspects := g.dead()
+	for _, id := range g.members.Emptied() {
+		suspects[id] = true
+	}
+	return suspects
+}
+
+// dead returns the nodes that are believed dead.
+func (g *gossip) dead() map[api.NodeID]bool {
 	suspects := make(map[api.NodeID]bool)
 	known := g.members.Alive()
 	for id, alive := range known {
@@ -81,7 +90,7 @@ func (g *gossip) tasksIn(hints taskHints) map[api.TaskID]bool {
 }
 
 // Broadcast implements agent.Gossip. Repeated calls renew the hint on all nodes, because the state cannot confirm it
-// while the task's engine is stopped.
+// while the task's engine is stopped, or without a leader.
 func (g *gossip) Broadcast(task api.TaskID) {
 	g.mu.Lock()
 	noted, known := g.died[task]

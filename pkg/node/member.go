@@ -263,6 +263,9 @@ func (m *member) openAgent() error {
 	m.run("local addresses", func(ctx context.Context) error { return netdev.WatchLocal(ctx, m.readLocalAddrs) })
 	m.run("flows", func(ctx context.Context) error { return m.network.Run(ctx, m.log.With("part", "flows")) })
 	m.run("abandoned connections", m.resetAbandoned)
+	if err := m.announceEmptied(); err != nil {
+		return err
+	}
 	m.run("gossip", func(ctx context.Context) error { return m.gossip.members.Run(ctx, m.gossipPeers) })
 	m.run("gossip hints", m.gossip.run)
 	m.run("managers alive", func(ctx context.Context) error { return m.managers.FollowGossip(ctx, m.gossip.members.Changed) })

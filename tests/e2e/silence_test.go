@@ -70,3 +70,35 @@ func TestLateAfterAllCut(t *testing.T) {
 	c.settle(t)
 	c.stillServe(t, silenceService, before)
 }
+
+// TestReturnsEmpty brings a worker back from a power cut while the state still says that its task runs.
+func TestReturnsEmpty(t *testing.T) {
+	t.Parallel()
+	c, _ := newSilenceLab(t, 1)
+	client := c.outside().lossless()
+	ask := func() (identity, error) { return client.whoami(c.addr("n2", probePort)) }
+	reaches := func(count int) func() error {
+		return func() error {
+			replicas, err := client.tally(ask, 100)
+			if err == nil && len(replicas) != count {
+				err = fmt.Errorf("these replicas answer: %v", replicas)
+			}
+			return err
+		}
+	}
+	mustDo(t, c.Kill(t.Context(), "n1"))
+	mustDo(t, c.Kill(t.Context(), "n5"))
+	pause(t.Context(), api.DefaultLease) // a reboot takes longer than gossip needs to give a node up
+	await(t, patience, "clients reach only the three tasks that run", reaches(3))
+
+	mustDo(t, c.Start(t.Context(), "n5"))
+	for range 500 { // gossip brings n5 back after a second or two
+		_, err := ask()
+		mustDo(t, err)
+		pause(t.Context(), 10*time.Millisecond)
+	}
+
+	mustDo(t, c.Start(t.Context(), "n1"))
+	c.settle(t)
+	await(t, patience, "clients reach the new tasks too", reaches(5))
+}
