@@ -229,7 +229,7 @@ func (r *Records) abandon(v *Volume, selected func(*Copy) bool) {
 }
 
 // lastPlaced returns the new value of Used for a copy that is being abandoned. The value is older than the slot's
-// waiting tasks. So if such a task starts on the copy, the copy becomes current again.
+// waiting tasks. So if such a task starts on the copy, the copy becomes current again. It is 1 if no task has had the copy.
 func (r *Records) lastPlaced(c *Copy) api.Index {
 	last, waits := max(c.Used, 1), false
 	for _, t := range r.snap.Tasks {
@@ -241,7 +241,7 @@ func (r *Records) lastPlaced(c *Copy) api.Index {
 			last = max(last, t.Meta.Created)
 		}
 	}
-	if waits {
+	if waits || c.Used == 0 {
 		return last
 	}
 	return r.snap.Index

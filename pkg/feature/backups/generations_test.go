@@ -635,3 +635,19 @@ func TestRestoredStateWaitsUntilATargetKnowsIt(t *testing.T) {
 	}
 	c.runs("shop_db.1 on n2")
 }
+
+// Only its stamp tells of the forgotten copy, as of one to which the data has returned.
+func TestForgottenCopyStaysOldAfterARecovery(t *testing.T) {
+	c := newCluster(t, "services: {web: {image: web}}")
+	restore := c.saveState()
+	c.must(c.edit(draining("n2")))
+	c.must(c.edit(draining("n3")))
+	c.must(c.deploy(oneDatabase))
+	restore()
+	c.setState("n1", api.NodeDown)
+	c.must(c.forget("shop_data"))
+
+	c.recover()
+	c.must(c.deploy(oneDatabase))
+	c.lists("shop_data n1 old", "shop_data n3 current")
+}
