@@ -47,8 +47,13 @@ func (o *ownMeta) NodeMeta(limit int) []byte {
 	return text
 }
 
-// announceTimeout limits how long announce waits. The announcement is sent in any case.
-const announceTimeout = 100 * time.Millisecond
+const (
+	// announceTimeout limits how long announce waits. The announcement is sent in any case.
+	announceTimeout = 100 * time.Millisecond
+	// announceAttempts covers the updates that memberlist drops without an error, because it has just refuted this
+	// node's death.
+	announceAttempts = 8
+)
 
 // announce changes this node's meta, and tells the other nodes.
 func (m *Members) announce(edit func(*meta)) {
@@ -57,11 +62,25 @@ func (m *Members) announce(edit func(*meta)) {
 	next := *m.own.Load()
 	edit(&next)
 	m.own.Store(&next)
-	if list := m.list.Load(); list != nil {
+	list := m.list.Load()
+	if list == nil || m.left.Load() {
+		return
+	}
+	for range announceAttempts {
 		if err := list.UpdateNode(announceTimeout); err != nil {
 			m.cfg.Log.Debug("gossip: announce a change of this node", "err", err)
 		}
+		if m.announced() == next {
+			return
+		}
 	}
+}
+
+// announced returns this node's meta, as memberlist has it.
+func (m *Members) announced() meta {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.peers[m.cfg.ID].meta
 }
 
 // SetManager announces that this node is a manager with its API at addr, or a worker if addr is
