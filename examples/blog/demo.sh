@@ -168,6 +168,7 @@ if refusal=$("$ORCH" lab --name "$LAB" exec n1 -- orch deploy --plan $files -c e
 	files="$files -c examples/blog/compose.mirror.yaml"
 	on n1 orch deploy $files blog
 	note 'The warning is expected. When a volume "becomes mirrored", its database restarts once, and the files are copied.'
+	note 'As before, "its stop signal waits" if a connection to the database was in use a moment ago.'
 	await_second_copy
 	echo
 	on n1 orch volume ls
