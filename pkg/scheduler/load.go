@@ -17,7 +17,7 @@ const (
 
 // load sums up the tasks of a node that have not ended.
 //
-// Leaving tasks are draining, stopping or of an old spec. They hold their resources until they end.
+// Leaving tasks are draining, stopping, of an old spec, or restarted by a user. They hold their resources until they end.
 // But they do not count when tasks are spread, so that a replacement can take the place of its
 // predecessor.
 type load struct {
@@ -60,7 +60,8 @@ type hostPort struct {
 
 // stays reports whether the task should keep running.
 func stays(svc *api.Service, t *api.Task) bool {
-	return svc != nil && t.Desired == api.DesiredRun && t.SpecVersion >= svc.SpecVersion
+	isCurrent := svc != nil && t.SpecVersion >= svc.SpecVersion
+	return isCurrent && t.Desired == api.DesiredRun && t.Moving != api.RestartedByUser
 }
 
 // count adds a task with its reservations (by is 1) or removes it (by is -1).
