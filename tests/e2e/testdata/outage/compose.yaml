@@ -7,6 +7,7 @@ services:
     command: ${DB_COMMAND:-serve}
     environment: {VERSION: "${DB:-1}"}
     volumes: ["data:/data"]
+    healthcheck: {test: [CMD, /probe, check], interval: 30s, timeout: 1m} # without it, a task that crashes is ready until its exit
     deploy:
       placement: {constraints: [node.hostname == n1]}
       resources: {reservations: {cpus: "${CPUS:-0}"}}
