@@ -94,8 +94,8 @@ func (p *planner) yieldVolume(t *task) {
 	}
 }
 
-// unmetVolume returns a volume whose current data the task's node lacks, and the cause. It also uses the other nodes'
-// reports: after a restore of the cluster's state, one of them may report newer data when the task is already placed.
+// unmetVolume returns a volume whose current data the task's node lacks, and the cause. It also looks at what the other
+// nodes report. After the cluster's state was restored, another node may turn out to have newer data.
 func (p *planner) unmetVolume(t *task, node *api.Node) (name string, cause volume.Cause) {
 	if name, cause = volume.Unmet(t.Task, &node.Info); cause != volume.NoCause {
 		return name, cause

@@ -64,8 +64,8 @@ func (s *Server) mayLoseIn(ctx context.Context, snap *api.Snapshot, node *api.No
 	return nil
 }
 
-// answering asks the managers that are not down, and returns those that answer. Their last signs of life would not do:
-// a manager that has just failed has a recent one.
+// answering calls each manager that is not marked down, and returns those that answer. It does not rely on their last
+// reports, because a manager may have failed just after its report.
 func (s *Server) answering(ctx context.Context, managers []*api.Node) map[api.NodeID]bool {
 	asked := slices.DeleteFunc(slices.Clone(managers), func(n *api.Node) bool { return n.ID == s.Node || n.State == api.NodeDown })
 	answering := map[api.NodeID]bool{s.Node: true}
