@@ -19,7 +19,7 @@ import (
 )
 
 // Scripts rely on every command, flag and column that was released: testdata/released.txt
-// lists them, and only grows.
+// lists them.
 func TestReleasedCommandsStay(t *testing.T) {
 	released.Hold(t, "testdata/released.txt", surface(t))
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // mirroringReleases have left both copies of a mirror: see tests/released/README.md.
-var mirroringReleases = []string{released.Version04, released.Version05}
+var mirroringReleases = []string{released.Version04, released.Version05, released.Version06}
 
 // releasedCopies finds the copies in the directories of a release's two nodes.
 func releasedCopies(t *testing.T, commit string) (primary, second *Volume) {

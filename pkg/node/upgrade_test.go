@@ -59,6 +59,16 @@ var releasedStates = []struct {
 	{name: "97ace29-reboot"},
 	// One node after `orch cluster restore --rehearse`, with the record of a rewind.
 	{name: "97ace29-rehearsal"},
+	// Format 9. All that 97ace29 has, a store with a login for workers and a missing backup, and a database's home.
+	{name: "f3650d3"},
+	// As for 97ace29.
+	{name: "f3650d3-reboot"},
+	// An isolated rehearsal.
+	{name: "f3650d3-rehearsal"},
+	// Two nodes. The worker shuts down, and has stopped its first task.
+	{name: "f3650d3-shutdown"},
+	// The worker was removed as compromised, and the new CA waits for the admin.
+	{name: "f3650d3-break-in"},
 }
 
 // TestUpgrade opens every release's state twice: as the release wrote it, and as this version
@@ -91,6 +101,8 @@ func TestReleasedBackup(t *testing.T) {
 		"da97939": api.FormatRoutes, "12b7936-format4": api.FormatAccess, "12b7936": api.FormatRecords,
 		"cb3ba01-format6": api.FormatRules, "cb3ba01": api.FormatMirrors, "cb3ba01-rehearsal": api.FormatRecords,
 		"97ace29": api.FormatLists, "97ace29-reboot": api.FormatRecords, "97ace29-rehearsal": api.FormatRecords,
+		"f3650d3": api.FormatLogins, "f3650d3-reboot": api.FormatRecords, "f3650d3-rehearsal": api.FormatRecords,
+		"f3650d3-shutdown": api.FormatRecords, "f3650d3-break-in": api.FormatRecords,
 	} {
 		t.Run(name, func(t *testing.T) {
 			f, err := os.Open(released.File(t, name+".backup"))

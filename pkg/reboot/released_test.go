@@ -9,4 +9,6 @@ import (
 func TestReleasedRecords(t *testing.T) {
 	released.ReadRecords(t, rounds)
 	released.ReadRecords(t, stops)
+	released.ReadRecords(t, haltedRecords)
+	released.ReadRecords(t, windowRecords)
 }

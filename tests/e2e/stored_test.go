@@ -16,6 +16,7 @@ import (
 
 func TestStoreOf03(t *testing.T)     { testReleasedStore(t, released.Version03) }
 func TestStoreOf04(t *testing.T)     { testReleasedStore(t, released.Version04) }
+func TestStoreOf05(t *testing.T)     { testReleasedStore(t, released.Version05) }
 func TestReleasedStore(t *testing.T) { testReleasedStore(t, released.Last) }
 
 // testReleasedStore restores a cluster, the files of a volume and a dump of PostgreSQL from a store that a release

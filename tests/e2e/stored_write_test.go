@@ -23,6 +23,7 @@ import (
 	"github.com/orch-dev/orch/pkg/seal"
 	"github.com/orch-dev/orch/tests/oddtree"
 	"github.com/orch-dev/orch/tests/released"
+	"github.com/orch-dev/orch/tests/stores"
 )
 
 // TestWriteStored has the program of the commit ORCH_RELEASE write the test data of a release.
@@ -37,6 +38,7 @@ func TestWriteStored(t *testing.T) {
 	if t.Run("real", func(t *testing.T) { writeCluster(t, commit, program) }) {
 		t.Run("copy", func(t *testing.T) { writeRehearsal(t, commit, program) })
 	}
+	t.Run("events", func(t *testing.T) { writeEvents(t, commit, program) })
 }
 
 // writeCluster uses one feature after the other, and keeps what the cluster has stored.
@@ -55,6 +57,8 @@ func writeCluster(t *testing.T, commit, program string) {
 	c.keepMirror(t, commit)
 	c.troubleMirror(t)
 	c.addLists(t)
+	c.loseBackups(t)
+	c.addHome(t)
 	c.addSettings(t)
 	c.addDockerRecords(t)
 	c.beginSlowWork(t)
@@ -62,13 +66,13 @@ func writeCluster(t *testing.T, commit, program string) {
 	c.keepState(t, commit)
 }
 
-// writeRehearsal keeps the state of a rehearsal, which has a record that no real cluster has.
+// writeRehearsal keeps the state of a rehearsal, which has records that no real cluster has.
 func writeRehearsal(t *testing.T, commit, program string) {
 	dir := released.Unpack(t, "store-"+commit)
 	c := newCluster(t, lab.Options{Datapath: lab.DatapathTC, Nodes: 1, Binary: program})
 	c.orch = program
 	c.run(t, "n1", "leave", "--force")
-	if out, err := c.given(t, "n1", released.Key(t, "store-"+commit), "cluster", "restore", "--rehearse", "--store", dir); err != nil {
+	if out, err := c.given(t, "n1", released.Key(t, "store-"+commit), "cluster", "restore", "--rehearse", "--isolate", "--store", dir); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	c.keepState(t, commit+"-rehearsal")
@@ -107,12 +111,15 @@ func (c *cluster) addLists(t *testing.T) {
 	c.deployStored(t, "lists")
 }
 
-// troubleMirror adds a mirror that has switched its primary, cannot grow, and lacks an image on its second node.
+// troubleMirror adds a mirror that was held open at its switch, cannot grow, and lacks an image on its second node.
 func (c *cluster) troubleMirror(t *testing.T) {
 	t.Helper()
 	const volume = "troubled_tables"
 	c.deployStored(t, "troubled", "--resolve-image", "never")
 	_, second := c.awaitMirrors(t, "n1", volume)
+	held, err := os.Open(inside(t, c, c.mustServe(t, "troubled_db")[0], "/var/lib/mysql"))
+	mustDo(t, err)
+	defer held.Close()
 	c.run(t, "n1", "volume", "move", "--yes", volume, "--node", second)
 	primary, _ := c.awaitMirrors(t, "n1", volume)
 
@@ -120,7 +127,32 @@ func (c *cluster) troubleMirror(t *testing.T) {
 	mustDo(t, unix.Prlimit(c.Status(c.find(primary)).PID, unix.RLIMIT_FSIZE, &largestFile, nil))
 	defer c.Setenv("SIZE", "400m")()
 	c.deployStored(t, "troubled", "--resolve-image", "never", "--detach")
-	c.awaitRecords(t, "mirror failover", "mirror health", "mirror image fault", "mirror wait", "mirror with synced directories")
+	c.awaitRecords(t, "mirror failover", "mirror health", "mirror held open", "mirror image fault", "mirror wait", "mirror with synced directories")
+}
+
+// loseBackups adds a store with a login for workers, and deletes the snapshots of its repository.
+func (c *cluster) loseBackups(t *testing.T) {
+	t.Helper()
+	servers := stores.StartREST(t, stores.Place{Addr: lab.ClientAddr, In: c.InClient})
+	limited := servers.AppendOnly.Location("lossy")
+	create := append([]string{"volume", "store", "create", "lossy", "--worker-location", limited.Repository}, servers.Full.Args("lossy")...)
+	for name, value := range limited.Env {
+		create = append(create, "--worker-env", name+"="+value)
+	}
+	c.run(t, "n1", create...)
+	c.deployStored(t, "lossy")
+	c.run(t, "n1", "volume", "backup", "lossy_data")
+	shell(t, servers.Dir, "rm lossy/snapshots/*")
+	c.awaitRecords(t, "missing backup")
+	c.run(t, "n1", "stack", "rm", "-y", "lossy") // its work would keep the state from resting
+}
+
+// addHome adds a database whose files are in a node's path.
+func (c *cluster) addHome(t *testing.T) {
+	t.Helper()
+	defer c.Setenv("DIRECTORY", t.TempDir())()
+	c.deployStored(t, "home")
+	c.awaitRecords(t, "database home")
 }
 
 // addRules adds rules of the network, blocks, and a call that the managers remember.

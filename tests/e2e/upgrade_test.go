@@ -26,6 +26,7 @@ import (
 // releasedVersions has the version numbers of the commits from which clusters are upgraded.
 var releasedVersions = map[string]string{
 	released.Version01: "0.1", released.Version02: "0.2", released.Version03: "0.3", released.Version04: "0.4", released.Version05: "0.5",
+	released.Version06: "0.6",
 }
 
 const (

@@ -16,25 +16,24 @@ const (
 	Version03 = "12b7936"
 	Version04 = "cb3ba01"
 	Version05 = "97ace29"
+	Version06 = "f3650d3"
 
-	Last = Version05
+	Last = Version06
 )
 
 // Recorded are the releases that have left a state with all their features, a store, and their eBPF programs.
-var Recorded = []string{Version03, Version04, Version05}
+var Recorded = []string{Version03, Version04, Version05, Version06}
 
-// Hold checks that today's facts include each line of a file. With ORCH_RELEASE, it first adds today's facts to the file.
+// Hold checks that today's facts include each line of a file. With ORCH_RELEASE, it first replaces the file by today's facts.
 func Hold(t *testing.T, file string, today []string) {
 	t.Helper()
-	facts := lines(t, file)
+	today = slices.Compact(slices.Sorted(slices.Values(today)))
 	if os.Getenv("ORCH_RELEASE") != "" {
-		facts = slices.Compact(slices.Sorted(slices.Values(slices.Concat(facts, today))))
-		if err := os.WriteFile(file, []byte(strings.Join(facts, "\n")+"\n"), 0o644); err != nil {
+		if err := os.WriteFile(file, []byte(strings.Join(today, "\n")+"\n"), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	}
-	today = slices.Sorted(slices.Values(today))
-	for _, fact := range facts {
+	for _, fact := range lines(t, file) {
 		if at, found := slices.BinarySearch(today, fact); !found {
 			t.Errorf("users may rely on\n\t%s\nbut it is gone or changed; the nearest are now\n\t%q", fact, today[max(at-1, 0):min(at+1, len(today))])
 		}

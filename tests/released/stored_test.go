@@ -12,40 +12,50 @@ import (
 	"github.com/orch-dev/orch/pkg/network"
 )
 
-// The last release's state has everything that the release could store: each kind of record, each class of file,
-// each kind of object, and an entry in each list of the cluster. Only a rehearsal and a reboot need states of their own.
+// The last release's states have everything that the release could store: each kind of record, each class of file,
+// each kind of object, and an entry in each list of the cluster.
 func TestStoredStateLacksNothing(t *testing.T) {
-	snap, names := Objects(t, Last), string(read(t, namesFile))
-	records := api.Sorted(snap.Records)
-	for _, special := range []string{"-rehearsal", "-reboot"} {
-		records = append(records, api.Sorted(Objects(t, Last+special).Records)...)
+	names := string(read(t, namesFile))
+	var records []*api.Record
+	var files []*api.File
+	filled := map[string]bool{}
+	for _, state := range states(t) {
+		if strings.HasPrefix(state, Last) {
+			snap := Objects(t, state)
+			records, files = append(records, api.Sorted(snap.Records)...), append(files, api.Sorted(snap.Files)...)
+			noteLists(filled, reflect.ValueOf(*snap))
+		}
 	}
 	for _, kind := range lines(t, recordsFile) {
 		if !slices.ContainsFunc(records, func(r *api.Record) bool { return r.Kind == kind }) {
-			t.Errorf("the state has no %s record", kind)
+			t.Errorf("no state has a %s record", kind)
 		}
 	}
 	for _, class := range regexp.MustCompile(`const api.FileClass = "(.*)"`).FindAllStringSubmatch(names, -1) {
-		if !slices.ContainsFunc(api.Sorted(snap.Files), func(f *api.File) bool { return string(f.Class) == class[1] }) {
-			t.Errorf("the state has no file of the class %s", class[1])
+		if !slices.ContainsFunc(files, func(f *api.File) bool { return string(f.Class) == class[1] }) {
+			t.Errorf("no state has a file of the class %s", class[1])
 		}
 	}
-	hasLists(t, names, reflect.ValueOf(*snap))
+	for _, name := range api.SortedKeys(filled) {
+		if isReleased := strings.Contains(names, "\n"+name+" field "); isReleased && !filled[name] {
+			t.Errorf("no state has anything in %s", name)
+		}
+	}
 }
 
-// hasLists checks that no list or map in a struct is empty, also behind pointers. It skips fields that names lacks.
-func hasLists(t *testing.T, names string, object reflect.Value) {
-	t.Helper()
+// noteLists enters each list, map and pointer of a struct, also behind pointers. It marks those that are not empty.
+func noteLists(filled map[string]bool, object reflect.Value) {
 	for f, value := range object.Fields() {
 		name := object.Type().String() + "." + f.Name
-		if !strings.Contains(names, "\n"+name+" field ") {
-			continue
-		}
 		switch kind := f.Type.Kind(); {
-		case kind == reflect.Pointer && !value.IsNil():
-			hasLists(t, names, value.Elem())
-		case kind == reflect.Pointer, f.Type != reflect.TypeFor[[]byte]() && (kind == reflect.Slice || kind == reflect.Map) && value.Len() == 0:
-			t.Errorf("the state has nothing in %s", name)
+		case !f.IsExported(), f.Type == reflect.TypeFor[[]byte]():
+		case kind == reflect.Slice, kind == reflect.Map:
+			filled[name] = filled[name] || value.Len() > 0
+		case kind == reflect.Pointer:
+			filled[name] = filled[name] || !value.IsNil()
+			if !value.IsNil() {
+				noteLists(filled, value.Elem())
+			}
 		}
 	}
 }
@@ -55,6 +65,8 @@ func TestReleasedRecords(t *testing.T) {
 	ReadRecords(t, api.VolumeHolds)
 	ReadRecords(t, api.Mirrors)
 	ReadRecords(t, api.Rehearsals)
+	ReadRecords(t, api.Isolations)
+	ReadRecords(t, api.RemovedNodes)
 	ReadRecords(t, network.BlockRecords)
 	ReadRecords(t, network.ListRecords)
 	ReadRecords(t, api.RecordKind[api.FloatingAddress]{Name: network.FloatingKind})

@@ -17,6 +17,9 @@ func TestReleasedRecords(t *testing.T) {
 	released.ReadRecords(t, statusRecords)
 	released.ReadRecords(t, transferRecords)
 	released.ReadRecords(t, pendingKeys)
+	released.ReadRecords(t, workerLogins)
+	released.ReadRecords(t, missingBackups)
+	released.ReadRecords(t, stateRecords)
 }
 
 // The migration keeps every copy where it was, and lets no backup expire that the release would have kept.

@@ -11,4 +11,5 @@ func TestReleasedRecords(t *testing.T) {
 	released.ReadRecords(t, failoverRecords)
 	released.ReadRecords(t, imageFaults)
 	released.ReadRecords(t, holderRecords)
+	released.ReadRecords(t, heldOpenRecords)
 }

@@ -1,4 +1,4 @@
-# Format 8: each rule that came with named lists. Also the settings for outliers.
+# Format 8: each rule that came with named lists. Also the settings of the balancer.
 services:
   web:
     image: ${PROBE_IMAGE}
@@ -9,6 +9,7 @@ services:
       reach: [internet, "list:office:443"]
       eject: false
       slow_start: 30s
+      client_wait: 10s
     deploy: {update_config: {monitor: 0s}}
 
   tunnel:
