@@ -33,6 +33,7 @@ contents:
   # these lines too: each has a src, then a dst in /usr/share/doc/orch, and no packager. The lines name kinds of
   # files, because a clone may also hold its user's settings and secrets.
   - {src: README.md, dst: /usr/share/doc/orch/README.md}
+  - {src: CHANGELOG.md, dst: /usr/share/doc/orch/CHANGELOG.md}
   - {src: CONTRIBUTING.md, dst: /usr/share/doc/orch/CONTRIBUTING.md}
   - {src: LICENSE, dst: /usr/share/doc/orch/LICENSE}
   - {src: docs/*.md, dst: /usr/share/doc/orch/docs/}

@@ -167,7 +167,7 @@ func TestDocsNameRealCommands(t *testing.T) {
 	}
 	pages = append(pages, advice...)
 	root, count := newRootCommand(), 0
-	for _, page := range append(pages, "../../README.md", "../../CONTRIBUTING.md") {
+	for _, page := range append(pages, "../../README.md", "../../CHANGELOG.md", "../../CONTRIBUTING.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

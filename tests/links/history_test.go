@@ -3,46 +3,52 @@ package links
 import (
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 )
 
-// orchVersion matches the ways in which a sentence names a version of orch, such as "version 0.4" and "0.5 or older".
-var orchVersion = regexp.MustCompile(`(?i)\b(?:version|orch) 0\.[1-9]\b|\b0\.[1-9] (?:or|and) (?:older|newer)`)
+var (
+	// orchVersion matches the ways in which a sentence names a version of orch, such as "version 0.4" and "0.5 or older".
+	orchVersion = regexp.MustCompile(`(?i)\b(?:version|orch) 0\.[1-9]\b|\b0\.[1-9] (?:or|and) (?:older|newer)`)
+	// changelogLink matches a link to a section of the changelog.
+	changelogLink = regexp.MustCompile(`\[[^\]]*\]\([./]*` + regexp.QuoteMeta(changelog) + `#[^)]+\)`)
+)
 
-// versionPages are the pages for users that may name versions of orch.
-var versionPages = []string{"docs/reference/versions.md", "docs/guides/upgrade.md"}
+// upgradeGuide is the only page for users that names versions of orch freely.
+const upgradeGuide = "docs/guides/upgrade.md"
 
-// versionRemarks returns the versions of orch that other pages for users name.
+// versionRemarks returns the versions of orch that other pages for users name. A remark about the data that an old
+// version has left may name that version, as the text of a link to the changelog.
 func versionRemarks(pages []page) []string {
 	var faults []string
 	for _, p := range pages {
-		if slices.Contains(versionPages, p.file) || strings.HasPrefix(p.file, "docs/maintainers/") {
+		if p.file == upgradeGuide || strings.HasPrefix(p.file, "docs/maintainers/") {
 			continue
 		}
-		for _, remark := range orchVersion.FindAllString(p.text, -1) {
+		text := changelogLink.ReplaceAllString(p.text, "")
+		for _, remark := range orchVersion.FindAllString(text, -1) {
 			faults = append(faults, fmt.Sprintf("%s: %s", p.file, remark))
 		}
 	}
 	return faults
 }
 
-func TestOldVersionsStandOnOnePage(t *testing.T) {
+func TestManualStatesThePresent(t *testing.T) {
 	for _, fault := range versionRemarks(readManual(t, repository)) {
-		t.Errorf("%s: move the remark to %s, and leave a link if data is at risk", fault, versionPages[0])
+		t.Errorf("%s: move the remark to %s. If it is about data that outlives the version, link the version to a section there", fault, changelog)
 	}
 }
 
 func TestVersionRemarksAreFound(t *testing.T) {
 	got := versionRemarks([]page{
 		{"docs/a.md", "Version 0.3 writes no marks, nor do nodes of 0.4 and older. It takes 0.4 s with restic 0.14 or newer."},
-		{"docs/reference/versions.md", "0.5 or older"},
+		{"docs/b.md", "A copy from [version 0.4](../CHANGELOG.md#05), [version 0.2](a.md#copies) or version 0.1."},
+		{"docs/guides/upgrade.md", "0.5 or older"},
 		{"docs/maintainers/a.md", "version 0.4"},
 	})
-	want := []string{"docs/a.md: Version 0.3", "docs/a.md: 0.4 and older"}
+	want := []string{"docs/a.md: Version 0.3", "docs/a.md: 0.4 and older", "docs/b.md: version 0.2", "docs/b.md: version 0.1"}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)
 	}
@@ -70,7 +76,7 @@ func commitHashes(pages []page) []string {
 
 func TestManualNamesNoCommit(t *testing.T) {
 	for _, fault := range commitHashes(readManual(t, repository)) {
-		t.Errorf("%s is the hash of a commit: state the present, or link to tests/released", fault)
+		t.Errorf("%s is the hash of a commit: state the present, or link to %s", fault, changelog)
 	}
 }
 

@@ -129,8 +129,8 @@ func TestBrokenLinksAreFound(t *testing.T) {
 	}
 }
 
-// Users' bookmarks have the addresses in testdata. Released programs, alert rules and examples have those of named.txt,
-// so that list never loses a line.
+// Users' bookmarks have the addresses in testdata. The last release's program, alert rules and examples have those of
+// named.txt, so that list loses no line before the next release.
 func TestReleasedAddresses(t *testing.T) {
 	for _, list := range []string{"pages.txt", "headings.txt", "named.txt"} {
 		text, err := os.ReadFile(path.Join("testdata", list))

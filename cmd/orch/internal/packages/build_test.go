@@ -43,7 +43,7 @@ func shell(t *testing.T, script string, input []byte) []byte {
 func enterClone(t *testing.T) string {
 	need.Program(t, "git")
 	dir := t.TempDir()
-	commit := shell(t, `cd `+repositoryRoot+`; cp -r packaging docs examples LICENSE README.md CONTRIBUTING.md `+dir+`; cd `+dir+`
+	commit := shell(t, `cd `+repositoryRoot+`; cp -r packaging docs examples LICENSE README.md CHANGELOG.md CONTRIBUTING.md `+dir+`; cd `+dir+`
 		mkdir -p cmd/orch
 		echo TOKEN=secret >examples/address-hooks/.env
 		echo 'module example.com/orch' >go.mod

@@ -44,29 +44,36 @@ func isCode(target string) bool {
 	return slices.Contains([]string{".ci", ".github", "bpf", "cmd", "consensus", "internal", "loadbalancer", "pkg", "tests"}, top)
 }
 
+// checkInstalled compares a file of the clone with its copy below root, and checks that the copy's links work.
+func checkInstalled(t *testing.T, root, file string) {
+	t.Helper()
+	text := readText(t, root, file)
+	if text != readText(t, file) {
+		t.Errorf("%s differs from the source", filepath.Join(root, file))
+	}
+	if path.Ext(file) != ".md" {
+		return
+	}
+	for _, link := range relativeLink.FindAllStringSubmatch(text, -1) {
+		target := path.Join(path.Dir(file), link[1])
+		_, errSource := os.Stat(target)
+		_, errInstalled := os.Stat(filepath.Join(root, target))
+		if errSource == nil && errInstalled != nil && !isCode(target) {
+			t.Errorf("%s links to %s: add it to the manual in packaging/nfpm.yaml", file, target)
+		}
+	}
+}
+
 // checkManual compares the manual below a prefix, such as /usr, with that of the clone in the working directory.
 func checkManual(t *testing.T, prefix string) {
 	t.Helper()
 	root := filepath.Join(prefix, "share", "doc", "orch")
+	checkInstalled(t, root, "CHANGELOG.md")
 	err := fs.WalkDir(os.DirFS("."), "docs", func(file string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
-		text := readText(t, root, file)
-		if text != readText(t, file) {
-			t.Errorf("%s differs from the source", filepath.Join(root, file))
-		}
-		if path.Ext(file) != ".md" {
-			return nil
-		}
-		for _, link := range relativeLink.FindAllStringSubmatch(text, -1) {
-			target := path.Join(path.Dir(file), link[1])
-			_, errSource := os.Stat(target)
-			_, errInstalled := os.Stat(filepath.Join(root, target))
-			if errSource == nil && errInstalled != nil && !isCode(target) {
-				t.Errorf("%s links to %s: add it to the manual in packaging/nfpm.yaml", file, target)
-			}
-		}
+		checkInstalled(t, root, file)
 		return nil
 	})
 	if err != nil {
