@@ -7,7 +7,6 @@ linters:
   enable:
     - bodyclose
     - errorlint
-    - forbidigo
     - misspell
     - nolintlint
     - unconvert
@@ -23,10 +22,6 @@ linters:
         - fmt.Fprintln
     errorlint:
       errorf: false # a cause may be told without being part of the contract
-    forbidigo:
-      forbid:
-        - pattern: ^(rpc\.(Call|Stream|Content|Upload|OpenDuplex|Handle[A-Za-z]*)|api\.Proc[A-Z][A-Za-z]*)$
-          msg: the compiler cannot check a path; use api.Call... with the functions of pkg/rpc/typed.go
     nolintlint:
       require-explanation: true
       require-specific: true
@@ -46,11 +41,7 @@ linters:
         text: 'Close` is not checked' # after reading, or after another error
       # A test that sets something up says so by what it then asserts.
       - path: _test\.go
-        linters: [errcheck, errorlint, bodyclose, misspell, forbidigo]
-      # Tests also call by path, as older programs do.
-      - path: _test\.go
-        linters: [staticcheck]
-        text: 'SA1019: \S*(rpc\.(Call|Stream|Content|Upload|OpenDuplex|Handle)|api\.Proc[A-Z])'
+        linters: [errcheck, errorlint, bodyclose, misspell]
 formatters:
   enable:
     - gofmt

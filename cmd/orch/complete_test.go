@@ -35,15 +35,15 @@ func TestCompletion(t *testing.T) {
 	completionPatience = time.Minute // this machine may be slow
 	t.Setenv("HOME", t.TempDir())
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcNodes, func(context.Context, *api.NodesRequest) (*api.NodeList, error) {
+	rpc.Serve(mux, api.CallNodes, func(context.Context, *api.NodesRequest) (*api.NodeList, error) {
 		return &api.NodeList{Nodes: []api.NodeEntry{{Node: api.Node{Hostname: "n2", Info: api.NodeInfo{Volumes: []string{"blog_data"}}}}, {Node: api.Node{Hostname: "n1"}}}}, nil
 	})
-	rpc.Handle(mux, api.ProcServices, func(context.Context, *api.ServicesRequest) (*api.ServiceList, error) {
+	rpc.Serve(mux, api.CallServices, func(context.Context, *api.ServicesRequest) (*api.ServiceList, error) {
 		web, db := api.ServiceEntry{}, api.ServiceEntry{}
 		web.Spec.Name, db.Spec.Name = "blog_web", "blog_db"
 		return &api.ServiceList{Services: []api.ServiceEntry{web, db}}, nil
 	})
-	rpc.Handle(mux, api.ProcTasks, func(context.Context, *api.TasksRequest) (*api.TaskList, error) {
+	rpc.Serve(mux, api.CallTasks, func(context.Context, *api.TasksRequest) (*api.TaskList, error) {
 		task := api.TaskEntry{Task: api.Task{ServiceName: "blog_web", Slot: 2}}
 		return &api.TaskList{Tasks: []api.TaskEntry{task, task}}, nil // one slot, tried twice
 	})

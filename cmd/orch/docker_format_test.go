@@ -41,31 +41,31 @@ func serveObjects(t *testing.T) string {
 	}}
 	network := api.NetworkEntry{Network: api.Network{ID: "w123456789abcdef", Name: "blog_default", Stack: "blog"}, UsedBy: []string{"blog_web"}}
 	file := api.FileEntry{ID: "f123456789abcdef", Name: "key", Labels: map[string]string{"tier": "front"}, CreatedAt: ended, UpdatedAt: ended}
-	rpc.Handle(mux, api.ProcInfo, func(context.Context, *api.Empty) (*api.Info, error) {
+	rpc.Serve(mux, api.CallInfo, func(context.Context, *api.Empty) (*api.Info, error) {
 		return &api.Info{Node: node.Node, ClusterID: "c1"}, nil
 	})
-	rpc.Handle(mux, api.ProcAuthority, func(context.Context, *api.Empty) (*api.AuthorityStatus, error) {
+	rpc.Serve(mux, api.CallAuthority, func(context.Context, *api.Empty) (*api.AuthorityStatus, error) {
 		return &api.AuthorityStatus{Authority: []byte("a"), Waiting: []string{"n1"}}, nil
 	})
-	rpc.Handle(mux, api.ProcServices, func(_ context.Context, req *api.ServicesRequest) (*api.ServiceList, error) {
+	rpc.Serve(mux, api.CallServices, func(_ context.Context, req *api.ServicesRequest) (*api.ServiceList, error) {
 		return &api.ServiceList{Services: []api.ServiceEntry{service}}, cmdtest.Wanted(req.Services, "blog_web")
 	})
-	rpc.Handle(mux, api.ProcStacks, func(context.Context, *api.Empty) (*api.StackList, error) {
+	rpc.Serve(mux, api.CallStacks, func(context.Context, *api.Empty) (*api.StackList, error) {
 		return &api.StackList{Stacks: []api.StackEntry{{Name: "blog", Services: 1, Tasks: 3}}}, nil
 	})
-	rpc.Handle(mux, api.ProcNodes, func(_ context.Context, req *api.NodesRequest) (*api.NodeList, error) {
+	rpc.Serve(mux, api.CallNodes, func(_ context.Context, req *api.NodesRequest) (*api.NodeList, error) {
 		return &api.NodeList{Nodes: []api.NodeEntry{node}}, cmdtest.Wanted(req.Nodes, "n1")
 	})
-	rpc.Handle(mux, api.ProcTasks, func(_ context.Context, req *api.TasksRequest) (*api.TaskList, error) {
+	rpc.Serve(mux, api.CallTasks, func(_ context.Context, req *api.TasksRequest) (*api.TaskList, error) {
 		return &api.TaskList{Tasks: []api.TaskEntry{task}}, cmdtest.Wanted([]string{req.Node}, "n1", "")
 	})
-	rpc.Handle(mux, api.ProcNetworks, func(_ context.Context, req *api.NetworksRequest) (*api.NetworkList, error) {
+	rpc.Serve(mux, api.CallNetworks, func(_ context.Context, req *api.NetworksRequest) (*api.NetworkList, error) {
 		return &api.NetworkList{Networks: []api.NetworkEntry{network}}, cmdtest.Wanted(req.Networks, "blog_default")
 	})
-	rpc.Handle(mux, api.ProcFiles, func(context.Context, *api.FilesRequest) (*api.FileList, error) {
+	rpc.Serve(mux, api.CallFiles, func(context.Context, *api.FilesRequest) (*api.FileList, error) {
 		return &api.FileList{Files: []api.FileEntry{file}}, nil
 	})
-	rpc.Handle(mux, api.ProcFile, func(_ context.Context, req *api.FileRequest) (*api.FileEntry, error) {
+	rpc.Serve(mux, api.CallFile, func(_ context.Context, req *api.FileRequest) (*api.FileEntry, error) {
 		found := file
 		if found.Class = req.Class; req.Class == api.ClassConfig {
 			found.Data = []byte("listen 80")

@@ -28,28 +28,28 @@ func TestNothingSteersTheTerminal(t *testing.T) {
 		Status: api.TaskStatus{State: api.TaskFailed, Message: clitest.Said}}}
 	service := api.ServiceStatus{Name: clitest.Hostile, Desired: 1, GaveUp: true, Failures: 9, Reason: clitest.Said}
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcTasks, func(context.Context, *api.TasksRequest) (*api.TaskList, error) {
+	rpc.Serve(mux, api.CallTasks, func(context.Context, *api.TasksRequest) (*api.TaskList, error) {
 		return &api.TaskList{Tasks: []api.TaskEntry{task}}, nil
 	})
-	rpc.Handle(mux, api.ProcServices, func(context.Context, *api.ServicesRequest) (*api.ServiceList, error) {
+	rpc.Serve(mux, api.CallServices, func(context.Context, *api.ServicesRequest) (*api.ServiceList, error) {
 		return &api.ServiceList{Services: []api.ServiceEntry{{Service: api.Service{Spec: api.ServiceSpec{Name: clitest.Hostile}}, Status: service}}}, nil
 	})
-	rpc.Handle(mux, api.ProcWhy, func(context.Context, *api.WhyRequest) (*api.Why, error) {
+	rpc.Serve(mux, api.CallWhy, func(context.Context, *api.WhyRequest) (*api.Why, error) {
 		why := api.Why{Name: clitest.Hostile, Reasons: []string{clitest.Said}, History: []api.Event{{What: clitest.Said}}}
 		why.Tasks = []api.Why{why}
 		return &why, nil
 	})
-	rpc.Handle(mux, api.ProcDeploy, func(context.Context, *api.DeployRequest) (*api.DeployResponse, error) {
+	rpc.Serve(mux, api.CallDeploy, func(context.Context, *api.DeployRequest) (*api.DeployResponse, error) {
 		return &api.DeployResponse{Warnings: []string{clitest.Hostile}, Services: []api.ServiceChange{{Name: clitest.Hostile, Action: "created"}}}, nil
 	})
-	rpc.HandleStream(mux, api.ProcWatchStack, func(_ context.Context, _ *api.StackRequest, send func(*api.StackStatus) error) error {
+	rpc.ServeStream(mux, api.CallWatchStack, func(_ context.Context, _ *api.StackRequest, send func(*api.StackStatus) error) error {
 		return send(&api.StackStatus{Services: []api.ServiceStatus{service}})
 	})
-	rpc.Handle(mux, api.ProcStacks, func(context.Context, *api.Empty) (*api.StackList, error) {
+	rpc.Serve(mux, api.CallStacks, func(context.Context, *api.Empty) (*api.StackList, error) {
 		return nil, api.Errorf(api.CodeInvalid, "%s", clitest.Hostile)
 	})
 	ctx, interrupt := context.WithCancel(t.Context())
-	rpc.HandleStream(mux, api.ProcEvents, func(_ context.Context, req *api.EventsRequest, send func(*api.Events) error) error {
+	rpc.ServeStream(mux, api.CallEvents, func(_ context.Context, req *api.EventsRequest, send func(*api.Events) error) error {
 		if req.After > 0 {
 			interrupt()
 			return nil
@@ -123,7 +123,7 @@ func TestNothingSteersTheTerminal(t *testing.T) {
 func TestLogsSteerOnlyIfAsked(t *testing.T) {
 	const output = "\x1b[1;31mred\x1b[0m plain\x1b[2J\r\n\x1b[38;2;1;2;3mopen\n\x1b]0;title\x07\xff\n\x1b[m\tlast"
 	mux := rpc.NewMux()
-	rpc.HandleStream(mux, api.ProcServiceLogs, func(_ context.Context, _ *api.ServiceLogsRequest, send func(*api.LogChunk) error) error {
+	rpc.ServeStream(mux, api.CallServiceLogs, func(_ context.Context, _ *api.ServiceLogsRequest, send func(*api.LogChunk) error) error {
 		return send(&api.LogChunk{Task: "web.1", Node: "n1", Data: []byte(output)})
 	})
 	host := "unix://" + clitest.ServeLocal(t, mux)
@@ -143,7 +143,7 @@ func TestLogsSteerOnlyIfAsked(t *testing.T) {
 func TestContentIsExact(t *testing.T) {
 	const content = "\x00\x1b[2J\xff\r"
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcFile, func(context.Context, *api.FileRequest) (*api.FileEntry, error) {
+	rpc.Serve(mux, api.CallFile, func(context.Context, *api.FileRequest) (*api.FileEntry, error) {
 		return &api.FileEntry{Data: []byte(content)}, nil
 	})
 	host := "unix://" + clitest.ServeLocal(t, mux)
@@ -164,10 +164,10 @@ func TestContentIsExact(t *testing.T) {
 // On a terminal, only orch itself moves the cursor during a deploy.
 func TestProgressSteersAlone(t *testing.T) {
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcDeploy, func(context.Context, *api.DeployRequest) (*api.DeployResponse, error) {
+	rpc.Serve(mux, api.CallDeploy, func(context.Context, *api.DeployRequest) (*api.DeployResponse, error) {
 		return &api.DeployResponse{Services: []api.ServiceChange{{Name: "blog_web", Action: "created"}}}, nil
 	})
-	rpc.HandleStream(mux, api.ProcWatchStack, func(_ context.Context, _ *api.StackRequest, send func(*api.StackStatus) error) error {
+	rpc.ServeStream(mux, api.CallWatchStack, func(_ context.Context, _ *api.StackRequest, send func(*api.StackStatus) error) error {
 		status := api.ServiceStatus{Name: "blog_web", Desired: 1, Reason: clitest.Said}
 		if err := send(&api.StackStatus{Services: []api.ServiceStatus{status}}); err != nil {
 			return err

@@ -49,7 +49,7 @@ func answerReports(t *testing.T, sec *rpc.Security, answer func(*api.Report) err
 		t.Fatal(lerr)
 	}
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcReport, func(_ context.Context, r *api.Report) (*api.ReportResponse, error) {
+	rpc.Serve(mux, api.CallReport, func(_ context.Context, r *api.Report) (*api.ReportResponse, error) {
 		return &api.ReportResponse{Version: api.Version{Index: 1}, Lease: time.Second}, answer(r)
 	})
 	ctx, cancel := context.WithCancel(context.Background())

@@ -40,7 +40,7 @@ func TestInputOfAProgramThatDoesNotStart(t *testing.T) {
 			t.Error(err)
 		}
 	}()
-	d, err := rpc.OpenDuplex(ctx, rpc.NewPool(sec).Manager(l.Addr().String()), api.ProcTaskAttach, &api.AttachRequest{Exec: &api.Exec{}})
+	d, err := rpc.Open(ctx, rpc.NewPool(sec).Manager(l.Addr().String()), api.CallTaskAttach, &api.AttachRequest{Exec: &api.Exec{}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -37,7 +37,7 @@ func TestEveryProcedureHasARow(t *testing.T) {
 // A path shows whether managers or nodes answer. Viewers change nothing. Managers look up a user's
 // permissions in the state, so a node that answers a user itself must ask its manager.
 func TestRows(t *testing.T) {
-	askManager := []string{ProcInfo, ProcImageOffer, ProcImageUpload, ProcImageCommit}
+	askManager := []string{CallInfo.Path, CallImageOffer.Path, CallImageUpload.Path, CallImageCommit.Path}
 	for path, p := range Procedures {
 		if ofCluster := strings.HasPrefix(path, "/orch.cluster/"); ofCluster == (p.By == ByNode) {
 			t.Errorf("%s: the path does not match the answerer", path)

@@ -32,7 +32,7 @@ func TestAttach(t *testing.T) {
 	g := newGroup(t, 2)
 	near, far := g.followers(t)[0], g.leader(t)
 	ended := make(chan error, 1)
-	rpc.HandleDuplex(far.nodeMux, api.ProcTaskAttach, func(ctx context.Context, req *api.AttachRequest, user *rpc.Duplex) error {
+	rpc.ServeDuplex(far.nodeMux, api.CallTaskAttach, func(ctx context.Context, req *api.AttachRequest, user *rpc.Duplex) error {
 		if req.Task != "t1" {
 			return api.Errorf(api.CodeNotFound, "no task %s", req.Task)
 		}
@@ -59,7 +59,7 @@ func TestAttach(t *testing.T) {
 	events := make(chan api.ClusterEvent, 100)
 	listening := make(chan bool, 100)
 	go func() {
-		_ = rpc.Stream(ctx, far.client, api.ProcEvents, &api.EventsRequest{}, func(e *api.Events) error {
+		_ = rpc.Follow(ctx, far.client, api.CallEvents, &api.EventsRequest{}, func(e *api.Events) error {
 			listening <- true
 			for _, event := range e.Events {
 				events <- event
@@ -69,7 +69,7 @@ func TestAttach(t *testing.T) {
 	}()
 	<-listening
 	open := func(task string) (*rpc.Duplex, *rpc.Frame, error) {
-		d, err := rpc.OpenDuplex(ctx, near.client, api.ProcAttach, &api.AttachRequest{Task: task, Exec: &api.Exec{Command: []string{"psql", "secret"}}})
+		d, err := rpc.Open(ctx, near.client, api.CallAttach, &api.AttachRequest{Task: task, Exec: &api.Exec{Command: []string{"psql", "secret"}}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -68,7 +68,7 @@ func callAnyhow(t *testing.T, c *rpc.Client, procedure string) error {
 		_, err := answerOf(ctx, c, procedure, struct{}{}, 1)
 		return err
 	}
-	stream, err := rpc.OpenDuplex(ctx, c, procedure, &api.Empty{})
+	stream, err := rpc.Open(ctx, c, api.DuplexCall[api.Empty]{Path: procedure}, &api.Empty{})
 	if err != nil {
 		return err
 	}
@@ -285,7 +285,7 @@ func TestAuditHasEachExec(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 2)
 	near, far := g.followers(t)[0], g.leader(t)
-	rpc.HandleDuplex(far.nodeMux, api.ProcTaskAttach, func(context.Context, *api.AttachRequest, *rpc.Duplex) error { return nil })
+	rpc.ServeDuplex(far.nodeMux, api.CallTaskAttach, func(context.Context, *api.AttachRequest, *rpc.Duplex) error { return nil })
 	ada := g.user(t, api.AddUserRequest{Name: "ada", Role: api.UserAdmin}, near.node.APIAddr())
 	g.commit(t, func(*api.Snapshot) []api.Change {
 		return []api.Change{

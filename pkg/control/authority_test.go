@@ -143,7 +143,7 @@ func TestNextAuthorityStaysSecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	var shown bytes.Buffer
-	err := rpc.Stream(deadline(t), worker.client, api.ProcStreamState, &api.StreamStateRequest{Node: worker.node.ID}, func(u *api.StateUpdate) error {
+	err := rpc.Follow(deadline(t), worker.client, api.CallStreamState, &api.StreamStateRequest{Node: worker.node.ID}, func(u *api.StateUpdate) error {
 		_ = json.NewEncoder(&shown).Encode(u)
 		return io.EOF
 	})

@@ -65,7 +65,7 @@ func TestBackup(t *testing.T) {
 var errBehind = api.Errorf(api.CodeUnavailable, "it is behind")
 
 func fetch(ctx context.Context, from *peer) ([]byte, error) {
-	content, err := rpc.Content(ctx, from.client, api.ProcBackup, &api.Empty{})
+	content, err := rpc.Download(ctx, from.client, api.CallBackup, &api.Empty{})
 	if err != nil {
 		return nil, err
 	}

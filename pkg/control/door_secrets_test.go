@@ -37,14 +37,14 @@ func TestDoorSecrets(t *testing.T) {
 		certificateFile("a.example", "first", 0), certificateFile("b.example", "", 0),
 	}))
 
-	if err := rpc.Stream(ctx, other.client, api.ProcDoorSecrets, &api.Empty{}, func(*api.DoorSecrets) error { return nil }); api.CodeOf(err) != api.CodeDenied {
+	if err := rpc.Follow(ctx, other.client, api.CallDoorSecrets, &api.Empty{}, func(*api.DoorSecrets) error { return nil }); api.CodeOf(err) != api.CodeDenied {
 		t.Errorf("a node without a front door: %v", err)
 	}
 	messages, ended := make(chan *api.DoorSecrets), make(chan error, 1)
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	go func() {
-		ended <- rpc.Stream(ctx, entrance.client, api.ProcDoorSecrets, &api.Empty{}, func(m *api.DoorSecrets) error {
+		ended <- rpc.Follow(ctx, entrance.client, api.CallDoorSecrets, &api.Empty{}, func(m *api.DoorSecrets) error {
 			select {
 			case messages <- m:
 			case <-ctx.Done():

@@ -182,7 +182,7 @@ func (g *group) run(t *testing.T, id api.NodeID, dir, addr string, role api.Role
 	mux := rpc.NewMux()
 	p.nodeMux = mux
 	mux.HandlePrefix("/orch.cluster/", p.Server)
-	rpc.Handle(mux, api.ProcMissingPaths, func(_ context.Context, req *api.Paths) (*api.Paths, error) {
+	rpc.Serve(mux, api.CallMissingPaths, func(_ context.Context, req *api.Paths) (*api.Paths, error) {
 		if req.Create {
 			for _, path := range req.Paths {
 				p.has.Store(path, true)
@@ -190,7 +190,7 @@ func (g *group) run(t *testing.T, id api.NodeID, dir, addr string, role api.Role
 		}
 		return &api.Paths{Paths: slices.DeleteFunc(req.Paths, func(path string) bool { _, ok := p.has.Load(path); return ok })}, nil
 	})
-	rpc.Handle(mux, api.ProcListeners, func(context.Context, *api.Empty) (*api.Listeners, error) {
+	rpc.Serve(mux, api.CallListeners, func(context.Context, *api.Empty) (*api.Listeners, error) {
 		list := &api.Listeners{}
 		p.ports.Range(func(addr, _ any) bool {
 			list.Addrs = append(list.Addrs, addr.(netip.AddrPort))
@@ -198,7 +198,7 @@ func (g *group) run(t *testing.T, id api.NodeID, dir, addr string, role api.Role
 		})
 		return list, nil
 	})
-	rpc.Handle(mux, api.ProcMadeVolumes, func(_ context.Context, req *api.VolumeNames) (*api.MadeVolumes, error) {
+	rpc.Serve(mux, api.CallMadeVolumes, func(_ context.Context, req *api.VolumeNames) (*api.MadeVolumes, error) {
 		list := &api.MadeVolumes{}
 		for _, name := range req.Names {
 			if v, ok := p.made.Load(name); ok {
@@ -213,7 +213,7 @@ func (g *group) run(t *testing.T, id api.NodeID, dir, addr string, role api.Role
 		}
 		return nil, errors.New("no facts")
 	})
-	rpc.Handle(mux, api.ProcImageStatus, func(ctx context.Context, req *api.ImageStatusRequest) (*api.ImageStatus, error) {
+	rpc.Serve(mux, api.CallImageStatus, func(ctx context.Context, req *api.ImageStatusRequest) (*api.ImageStatus, error) {
 		if delay := time.Duration(p.lookup.Load()); delay != 0 && req.Ask == api.AskNever {
 			if delay < 0 || !wait.Sleep(ctx, delay) {
 				return nil, errors.New("the engine is busy")
@@ -241,7 +241,7 @@ func (g *group) run(t *testing.T, id api.NodeID, dir, addr string, role api.Role
 			t.Error(err)
 		}
 	})
-	rpc.Handle(mux, api.ProcDisk, func(context.Context, *api.Empty) (*api.Disk, error) {
+	rpc.Serve(mux, api.CallDisk, func(context.Context, *api.Empty) (*api.Disk, error) {
 		return &api.Disk{Write: time.Duration(p.write.Load())}, nil
 	})
 	members := &leader.Group{Replica: replica, Tracker: tracker, Log: log, Applied: func(ctx context.Context, n *api.Node) (api.Index, error) {
@@ -379,14 +379,14 @@ func (g *group) commit(t *testing.T, changes func(*api.Snapshot) []api.Change) {
 
 // label sets a label of a node through this manager.
 func (p *peer) label(ctx context.Context, node api.NodeID, value string) error {
-	_, err := rpc.Call[api.UpdateNodeRequest, api.Empty](ctx, p.client, api.ProcUpdateNode,
+	_, err := rpc.Do(ctx, p.client, api.CallUpdateNode,
 		&api.UpdateNodeRequest{Node: string(node), AddLabels: map[string]string{"value": value}})
 	return err
 }
 
 // labelOf returns the label as this manager answers it, with that kind of read.
 func (p *peer) labelOf(ctx context.Context, node api.NodeID, read api.Read) (string, error) {
-	nodes, err := rpc.Call[api.Empty, api.NodeList](rpc.WithRead(ctx, read), p.client, api.ProcNodes, &api.Empty{})
+	nodes, err := rpc.Do(rpc.WithRead(ctx, read), p.client, api.CallNodes, &api.NodesRequest{})
 	if err != nil {
 		return "", err
 	}

@@ -84,9 +84,9 @@ func (p plantedTexts) in(text []byte, field string) bool {
 // answerOf returns a procedure's answer or error, or the first messages of a stream.
 func answerOf(ctx context.Context, c *rpc.Client, procedure string, request any, messages int) (answer []byte, err error) {
 	switch procedure {
-	case api.ProcEvents, api.ProcServiceLogs, api.ProcStackLogs, api.ProcWatchStack, api.ProcStreamState, api.ProcDoorSecrets,
+	case api.CallEvents.Path, api.CallServiceLogs.Path, api.CallStackLogs.Path, api.CallWatchStack.Path, api.CallStreamState.Path, api.CallDoorSecrets.Path,
 		api.CallWatchTransfer.Path, api.CallBackUpVolume.Path, api.CallVerifyBackup.Path, api.CallCapture.Path:
-		err = rpc.Stream(ctx, c, procedure, &request, func(m *json.RawMessage) error {
+		err = rpc.Follow(ctx, c, api.StreamCall[any, json.RawMessage]{Path: procedure}, &request, func(m *json.RawMessage) error {
 			answer = append(answer, *m...)
 			if messages--; messages <= 0 {
 				return io.EOF
@@ -96,14 +96,14 @@ func answerOf(ctx context.Context, c *rpc.Client, procedure string, request any,
 		if err == io.EOF {
 			err = nil
 		}
-	case api.ProcBackup:
-		content, failed := rpc.Content(ctx, c, procedure, &request)
+	case api.CallBackup.Path:
+		content, failed := rpc.Download(ctx, c, api.DownloadCall[any]{Path: procedure}, &request)
 		if err = failed; err == nil {
 			defer content.Close()
 			answer, err = io.ReadAll(content)
 		}
 	default:
-		res, failed := rpc.Call[any, json.RawMessage](ctx, c, procedure, &request)
+		res, failed := rpc.Do(ctx, c, api.UnaryCall[any, json.RawMessage]{Path: procedure}, &request)
 		if err = failed; err == nil {
 			answer = *res
 		}
@@ -159,7 +159,7 @@ func TestWhoSeesWhat(t *testing.T) {
 				answer, _ := answerOf(ctx, who.client, procedure, map[string]any{
 					"node": who.node, "task": "t1", "prepare": true, "plan": true, "after": before,
 					"class": api.ClassSecret, "file": "f1", "name": name, "stack": "", "image": "i",
-				}, map[string]int{api.ProcEvents: 2}[procedure]) // the first message has no events
+				}, map[string]int{api.CallEvents.Path: 2}[procedure]) // the first message has no events
 				if ctx.Err() != nil {
 					t.Fatalf("%s does not answer %s", procedure, who.name)
 				}

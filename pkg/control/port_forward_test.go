@@ -13,7 +13,7 @@ func TestPortForwardAfterRestart(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 1)
 	m := g.leader(t)
-	rpc.HandleDuplex(m.nodeMux, api.ProcTaskAttach, func(_ context.Context, req *api.AttachRequest, user *rpc.Duplex) error {
+	rpc.ServeDuplex(m.nodeMux, api.CallTaskAttach, func(_ context.Context, req *api.AttachRequest, user *rpc.Duplex) error {
 		return user.Send(&rpc.Frame{Kind: api.FrameData, Data: []byte(req.Task)})
 	})
 	db := spec("blog_db")
@@ -23,7 +23,7 @@ func TestPortForwardAfterRestart(t *testing.T) {
 	}
 	reaches := func(want string) {
 		t.Helper()
-		d := must(rpc.OpenDuplex(deadline(t), m.client, api.ProcAttach, &api.AttachRequest{Task: "blog_db", ID: "session", Forward: &api.Forward{Port: 3306}}))
+		d := must(rpc.Open(deadline(t), m.client, api.CallAttach, &api.AttachRequest{Task: "blog_db", ID: "session", Forward: &api.Forward{Port: 3306}}))
 		defer d.Close()
 		f, err := d.Receive() // names the task
 		if err == nil {

@@ -116,7 +116,7 @@ func TestStaleReads(t *testing.T) {
 	stale := rpc.WithRead(deadline(t), api.ReadStale)
 	for _, procedure := range userReads() {
 		err := look(stale, left.client, procedure)
-		if procedure == api.ProcWatchStack {
+		if procedure == api.CallWatchStack.Path {
 			if err == nil || !strings.Contains(err.Error(), "only the leader knows") {
 				t.Errorf("a stack's status from a manager without a leader: %v", err)
 			}
@@ -137,7 +137,7 @@ func TestStaleReads(t *testing.T) {
 		return nil
 	})
 	for _, procedure := range procedures(func(p api.Procedure) bool { return p.By == api.ByLeader && p.Effect == api.Writes }) {
-		if _, err := rpc.Call[api.Empty, api.Empty](stale, left.client, procedure, &api.Empty{}); err == nil || !strings.Contains(err.Error(), "only the leader can change") {
+		if _, err := rpc.Do(stale, left.client, api.UnaryCall[api.Empty, api.Empty]{Path: procedure}, &api.Empty{}); err == nil || !strings.Contains(err.Error(), "only the leader can change") {
 			t.Errorf("%s: %v", procedure, err)
 		}
 	}
@@ -168,7 +168,7 @@ func TestReadsOrWrites(t *testing.T) {
 	index := s.Replica.Index()
 	for _, procedure := range procedures(func(p api.Procedure) bool { return p.By != api.ByNode && p.Effect == api.ReadsOrWrites }) {
 		write := func(ctx context.Context, c *rpc.Client) error {
-			_, err := rpc.Call[struct{ Rotate bool }, api.Empty](ctx, c, procedure, &struct{ Rotate bool }{true})
+			_, err := rpc.Do(ctx, c, api.UnaryCall[struct{ Rotate bool }, api.Empty]{Path: procedure}, &struct{ Rotate bool }{true})
 			return err
 		}
 		if err := write(deadline(t), viewer); api.CodeOf(err) != api.CodeDenied || !strings.Contains(err.Error(), "vera is a viewer") {

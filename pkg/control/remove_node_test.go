@@ -19,7 +19,7 @@ import (
 )
 
 func (p *peer) setRole(ctx context.Context, node api.NodeID, role api.Role) error {
-	_, err := rpc.Call[api.UpdateNodeRequest, api.Empty](ctx, p.client, api.ProcUpdateNode, &api.UpdateNodeRequest{Node: string(node), Role: role})
+	_, err := rpc.Do(ctx, p.client, api.CallUpdateNode, &api.UpdateNodeRequest{Node: string(node), Role: role})
 	return err
 }
 

@@ -22,7 +22,7 @@ func openRun(t *testing.T, g *group, label string) (*rpc.Duplex, api.Attached) {
 		svc.Spec.Placement.Constraints = []api.Constraint{{Key: "node.labels.run", Op: api.OpEqual, Value: label}}
 	}
 	g.commit(t, func(*api.Snapshot) []api.Change { return []api.Change{{Service: svc}} })
-	d, err := rpc.OpenDuplex(deadline(t), g.leader(t).client, api.ProcAttach, &api.AttachRequest{Task: "blog_db", Run: &api.Run{Command: []string{"pg_dump"}}})
+	d, err := rpc.Open(deadline(t), g.leader(t).client, api.CallAttach, &api.AttachRequest{Task: "blog_db", Run: &api.Run{Command: []string{"pg_dump"}}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,7 +41,7 @@ func TestRunOutput(t *testing.T) {
 	const size = 2 << 20
 	g := newGroup(t, 1)
 	started, ended := make(chan api.TaskID, 1), make(chan struct{})
-	rpc.HandleDuplex(g.leader(t).nodeMux, api.ProcTaskAttach, func(ctx context.Context, req *api.AttachRequest, user *rpc.Duplex) error {
+	rpc.ServeDuplex(g.leader(t).nodeMux, api.CallTaskAttach, func(ctx context.Context, req *api.AttachRequest, user *rpc.Duplex) error {
 		started <- api.TaskID(req.Task)
 		select {
 		case <-ended:

@@ -121,7 +121,7 @@ func newSite(t testing.TB) *site {
 	done := make(chan error, 1)
 	mux := rpc.NewMux()
 	mux.HandlePrefix("/orch.cluster/", s.Server)
-	rpc.HandleStream(mux, api.ProcTaskLogs, func(_ context.Context, req *api.TaskLogsRequest, send func(*api.LogChunk) error) error {
+	rpc.ServeStream(mux, api.CallTaskLogs, func(_ context.Context, req *api.TaskLogsRequest, send func(*api.LogChunk) error) error {
 		if strings.HasPrefix(string(req.Task), "silent") {
 			return api.Errorf(api.CodeNotFound, "nothing of %s is here", req.Task)
 		}
@@ -308,7 +308,7 @@ func TestNodesCallForThemselves(t *testing.T) {
 	worker, other, manager := s.member(t, api.RoleWorker), s.member(t, api.RoleWorker), s.member(t, api.RoleManager)
 	enough := errors.New("enough")
 	stream := func(c *rpc.Client, id api.NodeID) error {
-		err := rpc.Stream(deadline(t), c, api.ProcStreamState, &api.StreamStateRequest{Node: id}, func(*api.StateUpdate) error { return enough })
+		err := rpc.Follow(deadline(t), c, api.CallStreamState, &api.StreamStateRequest{Node: id}, func(*api.StateUpdate) error { return enough })
 		if errors.Is(err, enough) {
 			return nil
 		}
@@ -330,14 +330,17 @@ func TestNodesCallForThemselves(t *testing.T) {
 	}
 	// Everything else is denied, whatever the request says.
 	for _, procedure := range []string{
-		api.ProcAddToGroup, api.ProcJoinTokens, api.ProcRotateToken, api.ProcNodes, api.ProcUpdateNode, api.ProcDeploy, api.ProcWatchStack,
-		api.ProcStacks, api.ProcRemoveStacks, api.ProcRemoveServices, api.ProcServices, api.ProcNetworks, api.ProcCreateNetwork, api.ProcRemoveNetwork, api.ProcForgetVolume, api.ProcTasks, api.ProcScale, api.ProcServiceLogs, api.ProcEvents,
+		api.CallAddToGroup.Path, api.CallJoinTokens.Path, api.CallRotateToken.Path, api.CallNodes.Path, api.CallUpdateNode.Path,
+		api.CallDeploy.Path, api.CallWatchStack.Path,
+		api.CallStacks.Path, api.CallRemoveStacks.Path, api.CallRemoveServices.Path, api.CallServices.Path, api.CallNetworks.Path,
+		api.CallCreateNetwork.Path, api.CallRemoveNetwork.Path, api.CallForgetVolume.Path, api.CallTasks.Path, api.CallScale.Path,
+		api.CallServiceLogs.Path, api.CallEvents.Path,
 	} {
-		if _, err := rpc.Call[api.Empty, api.Empty](deadline(t), worker.client, procedure, &api.Empty{}); err == nil || api.CodeOf(err) != api.CodeDenied {
+		if _, err := rpc.Do(deadline(t), worker.client, api.UnaryCall[api.Empty, api.Empty]{Path: procedure}, &api.Empty{}); err == nil || api.CodeOf(err) != api.CodeDenied {
 			t.Errorf("%s: %v, want it denied", procedure, err)
 		}
 	}
-	if nodes, err := rpc.Call[api.Empty, api.NodeList](deadline(t), manager.client, api.ProcNodes, &api.Empty{}); err != nil || len(nodes.Nodes) != 4 {
+	if nodes, err := rpc.Do(deadline(t), manager.client, api.CallNodes, &api.NodesRequest{}); err != nil || len(nodes.Nodes) != 4 {
 		t.Errorf("a manager: %v", err)
 	}
 }
@@ -347,7 +350,7 @@ func TestRoleFollowsState(t *testing.T) {
 	s := newSite(t)
 	j := s.member(t, api.RoleManager)
 	call := func() error {
-		_, err := rpc.Call[api.Empty, api.NodeList](deadline(t), j.client, api.ProcNodes, &api.Empty{})
+		_, err := rpc.Do(deadline(t), j.client, api.CallNodes, &api.NodesRequest{})
 		return err
 	}
 	renew := func() pki.Identity {
@@ -392,15 +395,15 @@ func TestRoleFollowsState(t *testing.T) {
 	ended := make(chan error, 1)
 	started := make(chan struct{}, 10)
 	go func() {
-		ended <- rpc.Stream(deadline(t), j.client, api.ProcStreamState, &api.StreamStateRequest{Node: j.node.ID}, func(*api.StateUpdate) error { started <- struct{}{}; return nil })
+		ended <- rpc.Follow(deadline(t), j.client, api.CallStreamState, &api.StreamStateRequest{Node: j.node.ID}, func(*api.StateUpdate) error { started <- struct{}{}; return nil })
 	}()
 	<-started
 	set(func(n *api.Node) api.Change { return api.Change{Node: n, Delete: true} })
 	if err := <-ended; err == nil || api.CodeOf(err) != api.CodeDenied {
 		t.Errorf("the stream of a node that was removed: %v", err)
 	}
-	for _, procedure := range []string{api.ProcNodes, api.ProcRenew, api.ProcReport, api.ProcStreamState} {
-		if _, err := rpc.Call[api.Empty, api.Empty](deadline(t), j.client, procedure, &api.Empty{}); err == nil || !strings.Contains(err.Error(), "not a member") && procedure != api.ProcStreamState {
+	for _, procedure := range []string{api.CallNodes.Path, api.CallRenew.Path, api.CallReport.Path, api.CallStreamState.Path} {
+		if _, err := rpc.Do(deadline(t), j.client, api.UnaryCall[api.Empty, api.Empty]{Path: procedure}, &api.Empty{}); err == nil || !strings.Contains(err.Error(), "not a member") && procedure != api.CallStreamState.Path {
 			t.Errorf("removed, %s: %v", procedure, err)
 		}
 	}
@@ -435,9 +438,9 @@ func TestFormerManagerForwards(t *testing.T) {
 	wantAll := func(when string, status int, says string) {
 		t.Helper()
 		for name, caller := range map[string]rpc.Caller{"a manager": live, "an admin": admin, "a worker": worker} {
-			procedure := api.ProcNodes
+			procedure := api.CallNodes.Path
 			if name == "a worker" {
-				procedure = api.ProcRenew
+				procedure = api.CallRenew.Path
 			}
 			got, body := forward(t, j.client, caller, procedure)
 			if want := status; got != want && !(name == "a worker" && want == http.StatusOK && got == http.StatusBadRequest) || !strings.Contains(body, says) {
@@ -449,10 +452,10 @@ func TestFormerManagerForwards(t *testing.T) {
 	set(func(n *api.Node) api.Change { n.Role = api.RoleWorker; return api.Change{Node: n} })
 	wantAll("demoted", http.StatusForbidden, "only managers may forward calls")
 	self := rpc.Caller{Identity: j.sec.Credentials().Identity}
-	if status, body := forward(t, j.client, self, api.ProcNodes); status != http.StatusForbidden || !strings.Contains(body, "is not a manager any more") {
+	if status, body := forward(t, j.client, self, api.CallNodes.Path); status != http.StatusForbidden || !strings.Contains(body, "is not a manager any more") {
 		t.Errorf("demoted, for itself: %d %s", status, body)
 	}
-	if status, body := forward(t, j.client, self, api.ProcRenew); status != http.StatusBadRequest {
+	if status, body := forward(t, j.client, self, api.CallRenew.Path); status != http.StatusBadRequest {
 		t.Errorf("demoted, for itself, to renew: %d %s", status, body)
 	}
 	// Another manager may not know a new manager yet, so the node may ask the leader.
@@ -513,12 +516,12 @@ func TestSecretsStaySecret(t *testing.T) {
 		}
 	}
 	ctx := deadline(t)
-	show(rpc.Call[api.Empty, api.NodeList](ctx, admin.client, api.ProcNodes, &api.Empty{}))
+	show(rpc.Do(ctx, admin.client, api.CallNodes, &api.NodesRequest{}))
 	show(rpc.Do(ctx, admin.client, api.CallStacks, &api.Empty{}))
 	show(rpc.Do(ctx, admin.client, api.CallServices, &api.ServicesRequest{}))
 	show(rpc.Do(ctx, admin.client, api.CallTasks, &api.TasksRequest{}))
 	show(rpc.Do(ctx, admin.client, api.CallRotateToken, &api.RotateTokenRequest{Role: "king"}))
-	show(nil, rpc.Stream(ctx, worker.client, api.ProcStreamState, &api.StreamStateRequest{Node: worker.node.ID}, func(u *api.StateUpdate) error {
+	show(nil, rpc.Follow(ctx, worker.client, api.CallStreamState, &api.StreamStateRequest{Node: worker.node.ID}, func(u *api.StateUpdate) error {
 		show(u, nil)
 		return io.EOF
 	}))

@@ -18,7 +18,7 @@ func (s *site) serveLoad(t *testing.T, name string, load func(context.Context, *
 	t.Helper()
 	j, listener, mux := s.member(t, api.RoleWorker), must(net.Listen("tcp", "127.0.0.1:0")), rpc.NewMux()
 	if load != nil {
-		rpc.Handle(mux, api.ProcLoad, load)
+		rpc.Serve(mux, api.CallLoad, load)
 	}
 	node, addr := *s.Replica.Snapshot().Nodes[j.node.ID], listener.Addr().(*net.TCPAddr).AddrPort()
 	node.Hostname, node.State, node.Addr, node.APIPort = name, api.NodeReady, addr.Addr(), addr.Port()

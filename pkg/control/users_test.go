@@ -35,7 +35,7 @@ func (s *site) client(p *person) *rpc.UserClient {
 // may calls a procedure with an empty request. Any answer but a denial means access.
 func may(t *testing.T, c *rpc.Client, procedure string) bool {
 	t.Helper()
-	_, err := rpc.Call[api.Empty, api.Empty](deadline(t), c, procedure, &api.Empty{})
+	_, err := rpc.Do(deadline(t), c, api.UnaryCall[api.Empty, api.Empty]{Path: procedure}, &api.Empty{})
 	var answered *api.Error
 	if err != nil && !errors.As(err, &answered) {
 		t.Fatalf("%s: %v", procedure, err)
@@ -69,7 +69,7 @@ func TestDeployerAccount(t *testing.T) {
 	if diff := cmp.Diff(&api.Scope{Stacks: []string{"blog"}, Grants: []api.Grant{"port=25"}}, ci.User.Scope); diff != "" {
 		t.Errorf("the scope after an update and a renewal:\n%s", diff)
 	}
-	for procedure, want := range map[string]bool{api.ProcStacks: true, api.ProcNodes: false, api.ProcAddUser: false, api.CallUILink.Path: false} {
+	for procedure, want := range map[string]bool{api.CallStacks.Path: true, api.CallNodes.Path: false, api.CallAddUser.Path: false, api.CallUILink.Path: false} {
 		if got := may(t, s.client(ci).Client, procedure); got != want {
 			t.Errorf("%s: %v, want %v", procedure, got, want)
 		}
@@ -86,15 +86,19 @@ func TestAccess(t *testing.T) {
 	lockOutNobody(t, s)
 	const nobody, admins, everybody = "", "manager admin", "manager admin viewer"
 	for procedure, allowed := range map[string]string{
-		api.ProcAuthority: everybody, api.ProcNodes: everybody, api.ProcStacks: everybody, api.ProcServices: everybody, api.ProcNetworks: everybody, api.ProcTasks: everybody, api.ProcWhy: everybody,
-		api.ProcAskDiagnose: everybody, api.ProcAskFrontends: everybody, api.ProcAskDrops: everybody, api.ProcAskFlows: everybody, api.ProcAskTrace: everybody,
-		api.ProcJoinTokens: admins, api.ProcRotateToken: admins, api.ProcRotateAuthority: admins, api.ProcFinishRotation: admins,
-		api.ProcUsers: admins, api.ProcAddUser: admins, api.ProcRemoveUser: admins,
-		api.ProcUpdateNode: admins, api.ProcDeploy: admins, api.ProcRemoveStacks: admins, api.ProcRemoveServices: admins, api.ProcCreateNetwork: admins, api.ProcRemoveNetwork: admins, api.ProcForgetVolume: admins, api.ProcScale: admins, api.ProcUpdate: admins, api.ProcSteer: admins,
-		api.ProcInit: nobody, api.ProcJoin: nobody,
+		api.CallAuthority.Path: everybody, api.CallNodes.Path: everybody, api.CallStacks.Path: everybody,
+		api.CallServices.Path: everybody, api.CallNetworks.Path: everybody, api.CallTasks.Path: everybody, api.CallWhy.Path: everybody,
+		api.CallAskDiagnose.Path: everybody, api.CallAskFrontends.Path: everybody, api.CallAskDrops.Path: everybody,
+		api.CallAskFlows.Path: everybody, api.CallAskTrace.Path: everybody,
+		api.CallJoinTokens.Path: admins, api.CallRotateToken.Path: admins, api.CallRotateAuthority.Path: admins, api.CallFinishRotation.Path: admins,
+		api.CallUsers.Path: admins, api.CallAddUser.Path: admins, api.CallRemoveUser.Path: admins,
+		api.CallUpdateNode.Path: admins, api.CallDeploy.Path: admins, api.CallRemoveStacks.Path: admins,
+		api.CallRemoveServices.Path: admins, api.CallCreateNetwork.Path: admins, api.CallRemoveNetwork.Path: admins,
+		api.CallForgetVolume.Path: admins, api.CallScale.Path: admins, api.CallUpdate.Path: admins, api.CallSteer.Path: admins,
+		api.CallInit.Path: nobody, api.CallJoin.Path: nobody,
 		// Nodes may call these only for themselves, which an empty request does not: see
 		// TestNodesCallForThemselves.
-		api.ProcReport: nobody,
+		api.CallReport.Path: nobody,
 	} {
 		for who, client := range map[string]*rpc.Client{"admin": admin.Client, "viewer": viewer.Client, "worker": worker.client, "manager": manager.client} {
 			if got, want := may(t, client, procedure), strings.Contains(allowed, who); got != want {
@@ -103,7 +107,7 @@ func TestAccess(t *testing.T) {
 		}
 	}
 	for who, client := range map[string]*rpc.Client{"admin": admin.Client, "viewer": viewer.Client} {
-		for _, procedure := range []string{api.ProcAddToGroup, api.ProcImageSources, api.ProcStreamState, api.ProcTaskLogs, api.ProcImageLayer, api.ProcClock} {
+		for _, procedure := range []string{api.CallAddToGroup.Path, api.CallImageSources.Path, api.CallStreamState.Path, api.CallTaskLogs.Path, api.CallImageLayer.Path, api.CallClock.Path} {
 			if may(t, client, procedure) {
 				t.Errorf("%s may call %s", who, procedure)
 			}
@@ -197,7 +201,7 @@ func TestAddUser(t *testing.T) {
 	if renewed.User.Role != api.UserAdmin || renewed.User.ID == ada.User.ID {
 		t.Errorf("renewed as %+v", renewed.User)
 	}
-	if may(t, s.client(ada).Client, api.ProcNodes) || !may(t, s.client(renewed).Client, api.ProcDeploy) {
+	if may(t, s.client(ada).Client, api.CallNodes.Path) || !may(t, s.client(renewed).Client, api.CallDeploy.Path) {
 		t.Error("the old certificate is valid, or the new one is not")
 	}
 	var names []string
@@ -219,7 +223,7 @@ func TestRemoveUser(t *testing.T) {
 	client := s.client(vera)
 	begun, ended := make(chan struct{}, 100), make(chan error, 1)
 	go func() {
-		ended <- rpc.Stream(deadline(t), client.Client, api.ProcWatchStack, &api.StackRequest{Stack: "x"}, func(*api.StackStatus) error {
+		ended <- rpc.Follow(deadline(t), client.Client, api.CallWatchStack, &api.StackRequest{Stack: "x"}, func(*api.StackStatus) error {
 			begun <- struct{}{}
 			return nil
 		})
@@ -233,8 +237,8 @@ func TestRemoveUser(t *testing.T) {
 	case <-deadline(t).Done():
 		t.Error("a stream outlives its user")
 	}
-	for _, procedure := range []string{api.ProcNodes, api.ProcRenew} {
-		_, err := rpc.Call[api.Empty, api.Empty](deadline(t), client.Client, procedure, &api.Empty{})
+	for _, procedure := range []string{api.CallNodes.Path, api.CallRenew.Path} {
+		_, err := rpc.Do(deadline(t), client.Client, api.UnaryCall[api.Empty, api.Empty]{Path: procedure}, &api.Empty{})
 		if err == nil || api.CodeOf(err) != api.CodeDenied || !strings.Contains(err.Error(), "was removed") {
 			t.Errorf("%s: %v", procedure, err)
 		}
@@ -251,7 +255,7 @@ func TestUserFollowsAuthority(t *testing.T) {
 	outdated := func(what string, want bool) {
 		t.Helper()
 		client := s.client(ada)
-		if !may(t, client.Client, api.ProcNodes) || client.Outdated() != want {
+		if !may(t, client.Client, api.CallNodes.Path) || client.Outdated() != want {
 			t.Errorf("%s: outdated is %v", what, client.Outdated())
 		}
 	}
@@ -284,7 +288,7 @@ func TestUserCertificateIsNoNodes(t *testing.T) {
 	}
 	j := newJoiner()
 	j.use(s, own)
-	err := rpc.Stream(deadline(t), j.client, api.ProcStreamState, &api.StreamStateRequest{Node: ada.User.ID}, func(*api.StateUpdate) error { return nil })
+	err := rpc.Follow(deadline(t), j.client, api.CallStreamState, &api.StreamStateRequest{Node: ada.User.ID}, func(*api.StateUpdate) error { return nil })
 	if api.CodeOf(err) != api.CodeDenied {
 		t.Errorf("a user gets the state: %v", err)
 	}

@@ -56,7 +56,7 @@ func TestRenewedCertificate(t *testing.T) {
 	}
 	var answers atomic.Pointer[answer]
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcRenew, func(ctx context.Context, req *api.RenewRequest) (*api.Certificate, error) {
+	rpc.Serve(mux, api.CallRenew, func(ctx context.Context, req *api.RenewRequest) (*api.Certificate, error) {
 		a := answers.Load()
 		return issue(req.Request, rpc.CallerOf(ctx).Node, a.role, time.Now().Add(a.clock))
 	})
@@ -129,7 +129,7 @@ func TestManagerRenewsItsOwn(t *testing.T) {
 		return &api.Certificate{Node: cert, Roots: cluster.Roots()}, err
 	}
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcRenew, func(ctx context.Context, req *api.RenewRequest) (*api.Certificate, error) {
+	rpc.Serve(mux, api.CallRenew, func(ctx context.Context, req *api.RenewRequest) (*api.Certificate, error) {
 		return issue(req.Request, rpc.CallerOf(ctx).Node)
 	})
 	home := servePeers(t, mux, id.Credentials())
@@ -153,7 +153,7 @@ func TestManagerRenewsItsOwn(t *testing.T) {
 	}
 	var behind atomic.Int64
 	clock := rpc.NewMux()
-	rpc.Handle(clock, api.ProcClock, func(context.Context, *api.Empty) (*api.Clock, error) {
+	rpc.Serve(clock, api.CallClock, func(context.Context, *api.Empty) (*api.Clock, error) {
 		return &api.Clock{Now: time.Now().Add(-time.Duration(behind.Load()))}, nil
 	})
 	at := servePeers(t, clock, others)

@@ -102,7 +102,7 @@ func TestWorkerAnswersForNoManager(t *testing.T) {
 	n := testNode(t, t.TempDir())
 	n.set(&member{agent: agent.New(agent.Config{}), managers: agent.NewDirectory("n2", nil, "", []string{"192.0.2.1:2377"}, nil)})
 	for procedure, want := range map[string]int{
-		api.ProcReport: http.StatusServiceUnavailable, api.ProcTaskFiles: http.StatusServiceUnavailable, api.ProcNodes: http.StatusForbidden,
+		api.CallReport.Path: http.StatusServiceUnavailable, api.CallTaskFiles.Path: http.StatusServiceUnavailable, api.CallNodes.Path: http.StatusForbidden,
 	} {
 		request := httptest.NewRequest(http.MethodPost, procedure, strings.NewReader("{}"))
 		request.Header.Set("Content-Type", "application/json")

@@ -64,11 +64,11 @@ func TestInvalidMessages(t *testing.T) {
 	}
 	for _, tt := range tests {
 		before := n.calls.Load()
-		status, text, err := send(t, invalid, api.ProcReport, tt.body, tt.header...)
+		status, text, err := send(t, invalid, api.CallReport.Path, tt.body, tt.header...)
 		if err == nil && status == http.StatusOK || n.calls.Load() != before {
 			t.Errorf("%s: %d %.100q, %v; reached a procedure: %v", tt.name, status, text, err, n.calls.Load() != before)
 		}
-		if _, err := echo(t, valid, n.addr, api.ProcReport); err != nil {
+		if _, err := echo(t, valid, n.addr, api.CallReport.Path); err != nil {
 			t.Errorf("another worker after %s: %v", tt.name, err)
 		}
 	}
@@ -83,7 +83,7 @@ func (endless) Read(b []byte) (int, error) { return copy(b, bytes.Repeat([]byte{
 func TestLimitOfCalls(t *testing.T) {
 	c := newCluster(t)
 	n := start(t, c.node(t, api.RoleManager), func(m *Mux) {
-		HandleStream(m, api.ProcStreamState, func(ctx context.Context, _ *ping, send func(*ping) error) error {
+		ServeStream(m, pingStream(api.CallStreamState.Path), func(ctx context.Context, _ *ping, send func(*ping) error) error {
 			if err := send(&ping{}); err != nil {
 				return err
 			}
@@ -92,14 +92,14 @@ func TestLimitOfCalls(t *testing.T) {
 		})
 	})
 	greedy := NewPool(c.node(t, api.RoleWorker)).Manager(n.addr)
-	if _, err := call(t, greedy, api.ProcReport); err != nil { // opens the connection for all calls
+	if _, err := call(t, greedy, api.CallReport.Path); err != nil { // opens the connection for all calls
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(deadline(t))
 	defer cancel()
 	begun, ended := make(chan struct{}, maxCalls), make(chan error, 2*maxCalls)
 	stream := func() {
-		ended <- Stream(ctx, greedy, api.ProcStreamState, &ping{}, func(*ping) error { begun <- struct{}{}; return nil })
+		ended <- Follow(ctx, greedy, pingStream(api.CallStreamState.Path), &ping{}, func(*ping) error { begun <- struct{}{}; return nil })
 	}
 	for range maxCalls {
 		go stream()
@@ -116,7 +116,7 @@ func TestLimitOfCalls(t *testing.T) {
 		t.Errorf("a call above the limit: %v", err)
 	}
 	for _, role := range []api.Role{api.RoleWorker, api.RoleManager} {
-		if _, err := echo(t, c.node(t, role), n.addr, api.ProcReport); err != nil {
+		if _, err := echo(t, c.node(t, role), n.addr, api.CallReport.Path); err != nil {
 			t.Errorf("another %s: %v", role, err)
 		}
 	}
@@ -130,7 +130,7 @@ func TestLimitOfCalls(t *testing.T) {
 		<-ended
 	}
 	for ok := false; !ok; { // until the server notices the end of the calls
-		_, err := call(t, greedy, api.ProcReport)
+		_, err := call(t, greedy, api.CallReport.Path)
 		if ok = err == nil; !ok && api.CodeOf(err) != api.CodeUnavailable {
 			t.Fatal(err)
 		}
@@ -160,7 +160,7 @@ func TestLimitOfConnections(t *testing.T) {
 		t.Error("a connection above the limit was accepted")
 	}
 	for _, role := range []api.Role{api.RoleWorker, api.RoleManager} {
-		if _, err := echo(t, c.node(t, role), n.addr, api.ProcReport); err != nil {
+		if _, err := echo(t, c.node(t, role), n.addr, api.CallReport.Path); err != nil {
 			t.Errorf("another %s: %v", role, err)
 		}
 	}
@@ -181,20 +181,20 @@ func TestLimitOfConnections(t *testing.T) {
 func TestLargeAnswer(t *testing.T) {
 	c := newCluster(t)
 	worker := start(t, c.node(t, api.RoleWorker), func(m *Mux) {
-		Handle(m, api.ProcClock, func(context.Context, *ping) (*ping, error) {
+		Serve(m, pingCall(api.CallClock.Path), func(context.Context, *ping) (*ping, error) {
 			return &ping{strings.Repeat("x", maxMessage)}, nil
 		})
-		HandleStream(m, api.ProcTaskLogs, func(_ context.Context, _ *ping, send func(*ping) error) error {
+		ServeStream(m, pingStream(api.CallTaskLogs.Path), func(_ context.Context, _ *ping, send func(*ping) error) error {
 			return send(&ping{strings.Repeat("x", maxMessage)})
 		})
 	})
 	ap := netip.MustParseAddrPort(worker.addr)
 	client := NewPool(c.node(t, api.RoleManager)).Node(&api.Node{ID: worker.id(), Addr: ap.Addr(), APIPort: ap.Port()})
-	if _, err := call(t, client, api.ProcClock); err == nil || !strings.Contains(err.Error(), "larger than") {
+	if _, err := call(t, client, api.CallClock.Path); err == nil || !strings.Contains(err.Error(), "larger than") {
 		t.Errorf("a message: %v", err)
 	}
 	got := 0
-	err := Stream(deadline(t), client, api.ProcTaskLogs, &ping{}, func(*ping) error { got++; return nil })
+	err := Follow(deadline(t), client, pingStream(api.CallTaskLogs.Path), &ping{}, func(*ping) error { got++; return nil })
 	if err == nil || got != 0 {
 		t.Errorf("a stream: %v, %d messages", err, got)
 	}
@@ -225,7 +225,7 @@ func TestStreamWithin(t *testing.T) {
 	c := newCluster(t)
 	ended := make(chan error, 1)
 	n := start(t, c.node(t, api.RoleManager), func(m *Mux) {
-		HandleStreamWithin(m, "/t/Within", 200*time.Millisecond, func(_ context.Context, _ *ping, send func(*ping) error) error {
+		ServeStreamWithin(m, pingStream("/t/Within"), 200*time.Millisecond, func(_ context.Context, _ *ping, send func(*ping) error) error {
 			large := &ping{strings.Repeat("x", 1<<20)}
 			for {
 				if err := send(large); err != nil {
@@ -237,7 +237,7 @@ func TestStreamWithin(t *testing.T) {
 	})
 	reads := make(chan struct{})
 	go func() {
-		_ = Stream(deadline(t), NewPool(c.node(t, api.RoleManager)).Manager(n.addr), "/t/Within", &ping{}, func(*ping) error {
+		_ = Follow(deadline(t), NewPool(c.node(t, api.RoleManager)).Manager(n.addr), pingStream("/t/Within"), &ping{}, func(*ping) error {
 			<-reads
 			return errors.New("enough")
 		})
@@ -266,7 +266,7 @@ func TestLimitOfUserRequests(t *testing.T) {
 	user := NewPool(c.node(t, api.RoleUser)).Manager(n.addr)
 	large := strings.Repeat(" ", maxGuestMessage) + "{}"
 	for procedure, want := range map[string]int{
-		api.ProcTasks: http.StatusBadRequest, api.ProcRenew: http.StatusBadRequest, api.ProcScale: http.StatusOK,
+		api.CallTasks.Path: http.StatusBadRequest, api.CallRenew.Path: http.StatusBadRequest, api.CallScale.Path: http.StatusOK,
 	} {
 		if status, text, err := send(t, user, procedure, strings.NewReader(large)); status != want || err != nil {
 			t.Errorf("%s: %d %q, %v; want %d", procedure, status, text, err, want)
@@ -283,7 +283,7 @@ func TestLimitOfLargeRequests(t *testing.T) {
 	c := newCluster(t)
 	answer := make(chan struct{})
 	n := start(t, c.node(t, api.RoleManager), func(m *Mux) {
-		m.HandlePrefix(api.ProcScale, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		m.HandlePrefix(api.CallScale.Path, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			held, err := Hold(w, r)
 			if err != nil {
 				WriteError(w, r, err)
@@ -319,12 +319,12 @@ func TestLimitOfLargeRequests(t *testing.T) {
 	first := NewPool(c.node(t, api.RoleUser)).Manager(n.addr)
 	held := make(chan int, 1)
 	go func() {
-		status, _, _ := send(t, first, api.ProcScale, strings.NewReader(strings.Repeat(" ", maxMessage)))
+		status, _, _ := send(t, first, api.CallScale.Path, strings.NewReader(strings.Repeat(" ", maxMessage)))
 		held <- status
 	}()
 	waitTaken(maxMessage)
-	refused("a caller at its limit", first, api.ProcScale)
-	refused("a caller at its limit", first, api.ProcDeploy)
+	refused("a caller at its limit", first, api.CallScale.Path)
+	refused("a caller at its limit", first, api.CallDeploy.Path)
 	var half []*io.PipeWriter // incomplete bodies
 	defer func() {
 		for _, w := range half {
@@ -335,22 +335,22 @@ func TestLimitOfLargeRequests(t *testing.T) {
 		body, w := io.Pipe()
 		half = append(half, w)
 		client := NewPool(c.node(t, api.RoleUser)).Manager(n.addr)
-		go func() { _, _, _ = send(t, client, api.ProcDeploy, body) }()
+		go func() { _, _, _ = send(t, client, api.CallDeploy.Path, body) }()
 		if _, err := w.Write(make([]byte, maxGuestMessage+1)); err != nil {
 			t.Fatal(err)
 		}
 		waitTaken(int64(i+1) * maxMessage)
 	}
-	for _, procedure := range []string{api.ProcScale, api.ProcDeploy} {
+	for _, procedure := range []string{api.CallScale.Path, api.CallDeploy.Path} {
 		refused("another caller", NewPool(c.node(t, api.RoleUser)).Manager(n.addr), procedure)
 	}
 	for _, role := range []api.Role{api.RoleWorker, api.RoleUser} {
-		if _, err := call(t, NewPool(c.node(t, role)).Manager(n.addr), api.ProcAdmit); err != nil {
+		if _, err := call(t, NewPool(c.node(t, role)).Manager(n.addr), api.CallAdmit.Path); err != nil {
 			t.Errorf("a small request of a %s: %v", role, err)
 		}
 	}
 	manager := NewPool(c.node(t, api.RoleManager)).Manager(n.addr)
-	if status, text, err := send(t, manager, api.ProcDeploy, large()); status != http.StatusOK || err != nil {
+	if status, text, err := send(t, manager, api.CallDeploy.Path, large()); status != http.StatusOK || err != nil {
 		t.Errorf("a large request of a manager: %d %q, %v", status, text, err)
 	}
 
@@ -362,7 +362,7 @@ func TestLimitOfLargeRequests(t *testing.T) {
 		w.Close()
 	}
 	waitTaken(0)
-	if status, text, err := send(t, first, api.ProcScale, large()); status != http.StatusOK || err != nil {
+	if status, text, err := send(t, first, api.CallScale.Path, large()); status != http.StatusOK || err != nil {
 		t.Errorf("a large request afterwards: %d %q, %v", status, text, err)
 	}
 }
@@ -372,13 +372,13 @@ func TestLargeError(t *testing.T) {
 	c := newCluster(t)
 	failure := api.Errorf(api.CodeConflict, "%s", strings.Repeat("x", 1<<20))
 	worker := start(t, c.node(t, api.RoleWorker), func(m *Mux) {
-		Handle(m, api.ProcClock, func(context.Context, *ping) (*ping, error) { return nil, failure })
-		HandleStream(m, api.ProcTaskLogs, func(context.Context, *ping, func(*ping) error) error { return failure })
+		Serve(m, pingCall(api.CallClock.Path), func(context.Context, *ping) (*ping, error) { return nil, failure })
+		ServeStream(m, pingStream(api.CallTaskLogs.Path), func(context.Context, *ping, func(*ping) error) error { return failure })
 	})
 	ap := netip.MustParseAddrPort(worker.addr)
 	client := NewPool(c.node(t, api.RoleManager)).Node(&api.Node{ID: worker.id(), Addr: ap.Addr(), APIPort: ap.Port()})
-	_, unary := call(t, client, api.ProcClock)
-	stream := Stream(deadline(t), client, api.ProcTaskLogs, &ping{}, func(*ping) error { return nil })
+	_, unary := call(t, client, api.CallClock.Path)
+	stream := Follow(deadline(t), client, pingStream(api.CallTaskLogs.Path), &ping{}, func(*ping) error { return nil })
 	for _, err := range []error{unary, stream} {
 		if api.CodeOf(err) != api.CodeConflict || len(err.Error()) > 20<<10 {
 			t.Errorf("an error with the code %s has %d bytes", api.CodeOf(err), len(err.Error()))

@@ -76,6 +76,14 @@ func (c *cluster) token(addr string) pki.Token {
 
 type ping struct{ Text string }
 
+// These functions give a procedure the messages of the tests. Its path decides who may call it.
+
+func pingCall(path string) api.UnaryCall[ping, ping] { return api.UnaryCall[ping, ping]{Path: path} }
+func pingStream(path string) api.StreamCall[ping, ping] {
+	return api.StreamCall[ping, ping]{Path: path}
+}
+func pingDuplex(path string) api.DuplexCall[ping] { return api.DuplexCall[ping]{Path: path} }
+
 // node is a running server with procedures for each kind of caller.
 type node struct {
 	*Security
@@ -102,17 +110,17 @@ func start(t *testing.T, sec *Security, configure func(*Mux)) *node {
 		}
 		return &ping{fmt.Sprint(c.Role, " ", c.Node, " ", p.Text)}, nil
 	}
-	Handle(mux, api.ProcAdmit, whoami)
-	Handle(mux, api.ProcReport, whoami)
-	Handle(mux, api.ProcDeploy, whoami)
-	Handle(mux, api.ProcInit, whoami)
-	Handle(mux, procFail, func(_ context.Context, p *ping) (*ping, error) {
+	Serve(mux, pingCall(api.CallAdmit.Path), whoami)
+	Serve(mux, pingCall(api.CallReport.Path), whoami)
+	Serve(mux, pingCall(api.CallDeploy.Path), whoami)
+	Serve(mux, pingCall(api.CallInit.Path), whoami)
+	Serve(mux, pingCall(procFail), func(_ context.Context, p *ping) (*ping, error) {
 		return nil, fmt.Errorf("wrapped: %w", api.Errorf(api.CodeConflict, "port %s is taken", p.Text))
 	})
-	Handle(mux, procNoEngine, func(context.Context, *ping) (*ping, error) {
+	Serve(mux, pingCall(procNoEngine), func(context.Context, *ping) (*ping, error) {
 		return nil, fmt.Errorf("list volumes: %w", api.ErrRuntimeUnavailable)
 	})
-	HandleStream(mux, procCount, func(ctx context.Context, p *ping, send func(*ping) error) error {
+	ServeStream(mux, pingStream(procCount), func(ctx context.Context, p *ping, send func(*ping) error) error {
 		for i := range 3 {
 			if err := send(&ping{fmt.Sprint(p.Text, i)}); err != nil {
 				return err
@@ -168,7 +176,7 @@ func echo(t *testing.T, sec *Security, addr, procedure string) (string, error) {
 
 func call(t *testing.T, c *Client, procedure string) (string, error) {
 	t.Helper()
-	res, err := Call[ping, ping](deadline(t), c, procedure, &ping{"x"})
+	res, err := Do(deadline(t), c, pingCall(procedure), &ping{"x"})
 	if err != nil {
 		return "", err
 	}

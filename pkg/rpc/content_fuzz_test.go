@@ -24,18 +24,18 @@ func FuzzContent(f *testing.F) {
 	f.Fuzz(func(t *testing.T, header string, body []byte) {
 		mux := NewMux()
 		var asked, taken bool
-		HandleContent(mux, "/content", func(context.Context, *api.ImageRequest) (io.ReadCloser, error) {
+		ServeDownload(mux, testDownload, func(context.Context, *api.ImageRequest) (io.ReadCloser, error) {
 			asked = true
 			return io.NopCloser(strings.NewReader("content")), nil
 		})
-		HandleUpload(mux, "/upload", func(_ context.Context, _ *api.LayerUpload, content io.Reader) error {
+		ServeUpload(mux, testUpload, func(_ context.Context, _ *api.LayerUpload, content io.Reader) error {
 			got, err := io.ReadAll(content)
 			if taken = true; err != nil || !bytes.Equal(got, body) {
 				t.Errorf("%q arrives as %q: %v", body, got, err)
 			}
 			return nil
 		})
-		for path, called := range map[string]*bool{"/content": &asked, "/upload": &taken} {
+		for path, called := range map[string]*bool{testDownload.Path: &asked, testUpload.Path: &taken} {
 			req := httptest.NewRequestWithContext(t.Context(), http.MethodPost, path, bytes.NewReader(body))
 			req.Header.Set("Content-Type", "application/octet-stream")
 			req.Header.Set(requestHeader, header)
@@ -77,12 +77,12 @@ func FuzzAnswer(f *testing.F) {
 		})}}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		list, callErr := Call[api.Empty, api.NodeList](ctx, client, api.ProcNodes, &api.Empty{})
+		list, callErr := Do(ctx, client, api.CallNodes, &api.NodesRequest{})
 		if (list == nil) != (callErr != nil) || callErr == nil && status != http.StatusOK {
 			t.Errorf("%d %q %q: %v, %v", status, contentType, body, list, callErr)
 		}
-		streamErr := Stream(ctx, client, api.ProcStreamState, &api.StreamStateRequest{}, func(*api.StateUpdate) error { return nil })
-		content, contentErr := Content(ctx, client, api.ProcNodes, &api.Empty{})
+		streamErr := Follow(ctx, client, api.CallStreamState, &api.StreamStateRequest{}, func(*api.StateUpdate) error { return nil })
+		content, contentErr := Download(ctx, client, api.CallBackup, &api.Empty{})
 		if contentErr == nil {
 			if got, err := io.ReadAll(content); status != http.StatusOK || err != nil || !bytes.Equal(got, body) {
 				t.Errorf("%d %q was accepted as content %q: %v", status, body, got, err)

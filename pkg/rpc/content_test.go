@@ -10,6 +10,11 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
+var (
+	testDownload = api.DownloadCall[api.ImageRequest]{Path: "/test/Content"}
+	testUpload   = api.UploadCall[api.LayerUpload]{Path: "/test/Upload"}
+)
+
 // brokenReader fails after some bytes.
 type brokenReader struct{ left int }
 
@@ -27,7 +32,7 @@ func TestContent(t *testing.T) {
 	var uploaded int
 	c := newCluster(t)
 	n := start(t, c.node(t, api.RoleManager), func(mux *Mux) {
-		HandleContent(mux, "/test/Content", func(_ context.Context, req *api.ImageRequest) (io.ReadCloser, error) {
+		ServeDownload(mux, testDownload, func(_ context.Context, req *api.ImageRequest) (io.ReadCloser, error) {
 			switch req.ID {
 			case "large":
 				return io.NopCloser(strings.NewReader(strings.Repeat("x", large))), nil
@@ -36,7 +41,7 @@ func TestContent(t *testing.T) {
 			}
 			return nil, api.Errorf(api.CodeNotFound, "no image %q", req.ID)
 		})
-		HandleUpload(mux, "/test/Upload", func(_ context.Context, req *api.LayerUpload, content io.Reader) error {
+		ServeUpload(mux, testUpload, func(_ context.Context, req *api.LayerUpload, content io.Reader) error {
 			if req.Offset < 0 {
 				return api.Errorf(api.CodeConflict, "begin at 7")
 			}
@@ -47,7 +52,7 @@ func TestContent(t *testing.T) {
 	})
 	client := NewPool(c.node(t, api.RoleManager)).Manager(n.addr)
 
-	body, err := Content(t.Context(), client, "/test/Content", &api.ImageRequest{ID: "large"})
+	body, err := Download(t.Context(), client, testDownload, &api.ImageRequest{ID: "large"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +62,7 @@ func TestContent(t *testing.T) {
 		t.Errorf("read %d bytes, %v", len(got), err)
 	}
 
-	body, err = Content(t.Context(), client, "/test/Content", &api.ImageRequest{ID: "broken"})
+	body, err = Download(t.Context(), client, testDownload, &api.ImageRequest{ID: "broken"})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -66,15 +71,15 @@ func TestContent(t *testing.T) {
 	}
 	body.Close()
 
-	_, err = Content(t.Context(), client, "/test/Content", &api.ImageRequest{ID: "none"})
+	_, err = Download(t.Context(), client, testDownload, &api.ImageRequest{ID: "none"})
 	if api.CodeOf(err) != api.CodeNotFound || err.Error() != `no image "none"` {
 		t.Errorf("%v", err)
 	}
 
-	if err := Upload(t.Context(), client, "/test/Upload", &api.LayerUpload{}, strings.NewReader(strings.Repeat("y", large))); err != nil || uploaded != large {
+	if err := Send(t.Context(), client, testUpload, &api.LayerUpload{}, strings.NewReader(strings.Repeat("y", large))); err != nil || uploaded != large {
 		t.Errorf("%d bytes arrived, %v", uploaded, err)
 	}
-	err = Upload(t.Context(), client, "/test/Upload", &api.LayerUpload{Offset: -1}, strings.NewReader("y"))
+	err = Send(t.Context(), client, testUpload, &api.LayerUpload{Offset: -1}, strings.NewReader("y"))
 	if api.CodeOf(err) != api.CodeConflict || err.Error() != "begin at 7" {
 		t.Errorf("%v", err)
 	}

@@ -25,7 +25,7 @@ const (
 // finished. Stuck receives nothing. Each reports its end.
 func duplexes(ended chan<- error) func(*Mux) {
 	return func(m *Mux) {
-		HandleDuplex(m, procDuplex, func(_ context.Context, req *ping, d *Duplex) error {
+		ServeDuplex(m, pingDuplex(procDuplex), func(_ context.Context, req *ping, d *Duplex) error {
 			if req.Text == "fail" {
 				return api.Errorf(api.CodeConflict, "no")
 			}
@@ -43,7 +43,7 @@ func duplexes(ended chan<- error) func(*Mux) {
 				}
 			}
 		})
-		HandleDuplex(m, procStuck, func(ctx context.Context, _ *ping, d *Duplex) error {
+		ServeDuplex(m, pingDuplex(procStuck), func(ctx context.Context, _ *ping, d *Duplex) error {
 			if err := d.Send(&Frame{Kind: 1}); err != nil {
 				return err
 			}
@@ -63,8 +63,8 @@ func TestDuplex(t *testing.T) {
 	near := c.node(t, api.RoleManager)
 	relay := start(t, near, func(m *Mux) {
 		duplexes(ended)(m)
-		HandleDuplex(m, procRelay, func(ctx context.Context, req *ping, d *Duplex) error {
-			to, err := OpenDuplex(ctx, NewPool(near).Manager(far.addr), procDuplex, req)
+		ServeDuplex(m, pingDuplex(procRelay), func(ctx context.Context, req *ping, d *Duplex) error {
+			to, err := Open(ctx, NewPool(near).Manager(far.addr), pingDuplex(procDuplex), req)
 			if err != nil {
 				return err
 			}
@@ -74,11 +74,15 @@ func TestDuplex(t *testing.T) {
 	local := NewLocalClient(relay.socket)
 	awaitSocket(t, local)
 	for name, open := range map[string]func(string) (*Duplex, error){
-		"socket": func(text string) (*Duplex, error) { return OpenDuplex(deadline(t), local, procDuplex, &ping{text}) },
-		"TLS": func(text string) (*Duplex, error) {
-			return OpenDuplex(deadline(t), NewPool(near).Manager(far.addr), procDuplex, &ping{text})
+		"socket": func(text string) (*Duplex, error) {
+			return Open(deadline(t), local, pingDuplex(procDuplex), &ping{text})
 		},
-		"relay": func(text string) (*Duplex, error) { return OpenDuplex(deadline(t), local, procRelay, &ping{text}) },
+		"TLS": func(text string) (*Duplex, error) {
+			return Open(deadline(t), NewPool(near).Manager(far.addr), pingDuplex(procDuplex), &ping{text})
+		},
+		"relay": func(text string) (*Duplex, error) {
+			return Open(deadline(t), local, pingDuplex(procRelay), &ping{text})
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			sent, got := make([]byte, 8<<20), sha256.New()
@@ -120,7 +124,7 @@ func TestDuplex(t *testing.T) {
 func awaitSocket(t *testing.T, local *Client) {
 	t.Helper()
 	for ctx := deadline(t); ; {
-		_, err := Call[ping, ping](ctx, local, api.ProcReport, &ping{})
+		_, err := Do(ctx, local, pingCall(api.CallReport.Path), &ping{})
 		if err == nil {
 			return
 		}
@@ -138,8 +142,8 @@ func TestDuplexEnds(t *testing.T) {
 	far := start(t, c.node(t, api.RoleManager), duplexes(ended))
 	near := c.node(t, api.RoleManager)
 	relay := start(t, near, func(m *Mux) {
-		HandleDuplex(m, procRelay, func(ctx context.Context, req *ping, d *Duplex) error {
-			to, err := OpenDuplex(ctx, NewPool(near).Manager(far.addr), procStuck, req)
+		ServeDuplex(m, pingDuplex(procRelay), func(ctx context.Context, req *ping, d *Duplex) error {
+			to, err := Open(ctx, NewPool(near).Manager(far.addr), pingDuplex(procStuck), req)
 			if err != nil {
 				return err
 			}
@@ -148,7 +152,7 @@ func TestDuplexEnds(t *testing.T) {
 	})
 	client := NewPool(c.node(t, api.RoleManager)).Manager(relay.addr)
 	open := func() *Duplex {
-		d, err := OpenDuplex(deadline(t), client, procRelay, &ping{})
+		d, err := Open(deadline(t), client, pingDuplex(procRelay), &ping{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -179,7 +183,7 @@ func TestDuplexCancelled(t *testing.T) {
 	c, ended := newCluster(t), make(chan error, 1)
 	n := start(t, c.node(t, api.RoleManager), duplexes(ended))
 	ctx, cancel := context.WithCancel(deadline(t))
-	d, err := OpenDuplex(ctx, NewPool(c.node(t, api.RoleManager)).Manager(n.addr), procStuck, &ping{})
+	d, err := Open(ctx, NewPool(c.node(t, api.RoleManager)).Manager(n.addr), pingDuplex(procStuck), &ping{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -211,7 +215,7 @@ func TestDuplexBackpressure(t *testing.T) {
 	c := newCluster(t)
 	n := start(t, c.node(t, api.RoleManager), duplexes(make(chan error, 10)))
 	client := NewPool(c.node(t, api.RoleManager)).Manager(n.addr)
-	d, err := OpenDuplex(deadline(t), client, procStuck, &ping{})
+	d, err := Open(deadline(t), client, pingDuplex(procStuck), &ping{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -238,7 +242,7 @@ func TestDuplexBackpressure(t *testing.T) {
 		}
 	}
 	large := &ping{strings.Repeat("x", 2<<20)} // more than a connection's window
-	if got, err := Call[ping, ping](deadline(t), client, api.ProcReport, large); err != nil || !strings.HasSuffix(got.Text, large.Text) {
+	if got, err := Do(deadline(t), client, pingCall(api.CallReport.Path), large); err != nil || !strings.HasSuffix(got.Text, large.Text) {
 		t.Errorf("another call, after %d bytes wait: %v", sent, err)
 	}
 	d.Close()
@@ -258,7 +262,7 @@ func TestProcedureOfANewerVersion(t *testing.T) {
 	c := newCluster(t)
 	n := start(t, c.node(t, api.RoleManager), nil)
 	client := NewPool(c.node(t, api.RoleManager)).Manager(n.addr)
-	d, err := OpenDuplex(deadline(t), client, "/t/New", &ping{})
+	d, err := Open(deadline(t), client, pingDuplex("/t/New"), &ping{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -266,7 +270,7 @@ func TestProcedureOfANewerVersion(t *testing.T) {
 	if _, err := d.Receive(); !errors.Is(err, ErrUnknownProcedure) {
 		t.Errorf("a stream: %v", err)
 	}
-	if _, err := Call[ping, ping](deadline(t), client, "/t/New", &ping{}); !errors.Is(err, ErrUnknownProcedure) {
+	if _, err := Do(deadline(t), client, pingCall("/t/New"), &ping{}); !errors.Is(err, ErrUnknownProcedure) {
 		t.Errorf("a call: %v", err)
 	}
 }
@@ -274,17 +278,17 @@ func TestProcedureOfANewerVersion(t *testing.T) {
 // A call within the process has the caller of its context, and errors keep their code.
 func TestHandlerClient(t *testing.T) {
 	m := NewMux()
-	Handle(m, "/t/Who", func(ctx context.Context, p *ping) (*ping, error) {
+	Serve(m, pingCall("/t/Who"), func(ctx context.Context, p *ping) (*ping, error) {
 		if p.Text == "" {
 			return nil, api.Errorf(api.CodeNotFound, "nothing")
 		}
 		return &ping{fmt.Sprint(CallerOf(ctx).Local, p.Text)}, nil
 	})
 	client, ctx := NewHandlerClient(m), WithCaller(deadline(t), Caller{Local: true})
-	if got, err := Call[ping, ping](ctx, client, "/t/Who", &ping{"x"}); err != nil || got.Text != "truex" {
+	if got, err := Do(ctx, client, pingCall("/t/Who"), &ping{"x"}); err != nil || got.Text != "truex" {
 		t.Errorf("%v, %v", got, err)
 	}
-	if _, err := Call[ping, ping](ctx, client, "/t/Who", &ping{}); api.CodeOf(err) != api.CodeNotFound || err.Error() != "nothing" {
+	if _, err := Do(ctx, client, pingCall("/t/Who"), &ping{}); api.CodeOf(err) != api.CodeNotFound || err.Error() != "nothing" {
 		t.Errorf("an error: %v", err)
 	}
 }

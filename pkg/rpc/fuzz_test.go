@@ -17,7 +17,7 @@ import (
 // FuzzRequest sends any requests to a manager: without a panic, and without a call under another
 // identity or of a forbidden procedure.
 func FuzzRequest(f *testing.F) {
-	for _, procedure := range []string{api.ProcReport, api.ProcDeploy, api.ProcAdmit, "/x"} {
+	for _, procedure := range []string{api.CallReport.Path, api.CallDeploy.Path, api.CallAdmit.Path, "/x"} {
 		for _, role := range []string{"worker", "manager", "user", ""} {
 			f.Add(procedure, role, "orch://c/manager/m", "application/json", "", []byte(`{"node":"w","statuses":{"t":{"state":"running"}}}`))
 			f.Add(procedure, role, "self", "application/connect+json", "gzip", []byte("\x00\x00\x00\x00\x02{}"))
@@ -44,8 +44,8 @@ func FuzzRequest(f *testing.F) {
 		req = req.WithContext(context.WithValue(req.Context(), peerKey{}, peer))
 
 		mux := NewMux()
-		for _, proc := range []string{api.ProcReport, api.ProcDeploy, api.ProcAdmit} {
-			Handle(mux, proc, func(ctx context.Context, _ *api.Report) (*api.Empty, error) {
+		for _, proc := range []string{api.CallReport.Path, api.CallDeploy.Path, api.CallAdmit.Path} {
+			Serve(mux, api.UnaryCall[api.Report, api.Empty]{Path: proc}, func(ctx context.Context, _ *api.Report) (*api.Empty, error) {
 				if caller := CallerOf(ctx); caller.May(proc) != nil {
 					t.Errorf("%v (peer %v) calls %s", caller, peer, proc)
 				} else if peer.Role != api.RoleManager && caller.Node != peer.Node {

@@ -25,7 +25,7 @@ func TestLaterAuthority(t *testing.T) {
 	} {
 		addr := start(t, test.server, nil).addr
 		node := secured(old.issue(t, api.RoleWorker, issued))
-		_, err := call(t, NewPool(node).Manager(addr), api.ProcReport)
+		_, err := call(t, NewPool(node).Manager(addr), api.CallReport.Path)
 		if got := node.MetLaterAuthority(); got != test.want {
 			t.Errorf("%s: MetLaterAuthority is %v after %v", name, got, err)
 		}

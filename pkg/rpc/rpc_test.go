@@ -79,7 +79,7 @@ func TestLocalSocketNeedsNoCertificate(t *testing.T) {
 	n := start(t, newCluster(t).node(t, api.RoleWorker), nil)
 	client := NewLocalClient(n.socket)
 	for {
-		got, err := call(t, client, api.ProcDeploy)
+		got, err := call(t, client, api.CallDeploy.Path)
 		if err == nil {
 			if got != "local x" {
 				t.Fatalf("got %q", got)
@@ -94,7 +94,7 @@ func TestLocalSocketNeedsNoCertificate(t *testing.T) {
 
 // Only the errors of a server are *api.Error. After other errors callers try another node.
 func TestUnreachable(t *testing.T) {
-	_, err := echo(t, newCluster(t).node(t, api.RoleManager), "127.0.0.1:1", api.ProcReport)
+	_, err := echo(t, newCluster(t).node(t, api.RoleManager), "127.0.0.1:1", api.CallReport.Path)
 	var e *api.Error
 	if err == nil || errors.As(err, &e) || !strings.HasPrefix(err.Error(), "connect to 127.0.0.1:1: ") {
 		t.Fatalf("got %v, want a connection error", err)
@@ -106,7 +106,7 @@ func TestStream(t *testing.T) {
 	n := start(t, c.node(t, api.RoleManager), nil)
 	var got []string
 	stop := errors.New("enough")
-	err := Stream(deadline(t), NewPool(c.node(t, api.RoleManager)).Manager(n.addr), procCount, &ping{"n"}, func(p *ping) error {
+	err := Follow(deadline(t), NewPool(c.node(t, api.RoleManager)).Manager(n.addr), pingStream(procCount), &ping{"n"}, func(p *ping) error {
 		got = append(got, p.Text)
 		if len(got) == 3 {
 			return stop
@@ -120,10 +120,10 @@ func TestStream(t *testing.T) {
 
 // forwarded maps procedures of a follower to procedures of its leader.
 var forwarded = map[string]string{
-	api.ProcStreamState: api.ProcReport, // which workers may call
-	api.ProcScale:       api.ProcDeploy,
-	"/f/Fail":           procFail,
-	"/f/Count":          procCount,
+	api.CallStreamState.Path: api.CallReport.Path, // which workers may call
+	api.CallScale.Path:       api.CallDeploy.Path,
+	"/f/Fail":                procFail,
+	"/f/Count":               procCount,
 }
 
 func follower(t *testing.T, sec *Security, leader string) *node {
@@ -148,20 +148,20 @@ func TestForward(t *testing.T) {
 	leader := start(t, c.node(t, api.RoleManager), nil)
 	f := follower(t, c.node(t, api.RoleManager), leader.addr)
 	worker, manager := c.node(t, api.RoleWorker), c.node(t, api.RoleManager)
-	if got, err := echo(t, worker, f.addr, api.ProcStreamState); err != nil || got != "worker "+string(worker.id())+" x" {
+	if got, err := echo(t, worker, f.addr, api.CallStreamState.Path); err != nil || got != "worker "+string(worker.id())+" x" {
 		t.Errorf("worker: %q, %v", got, err)
 	}
-	if got, err := echo(t, manager, f.addr, api.ProcScale); err != nil || got != "manager "+string(manager.id())+" x" {
+	if got, err := echo(t, manager, f.addr, api.CallScale.Path); err != nil || got != "manager "+string(manager.id())+" x" {
 		t.Errorf("manager: %q, %v", got, err)
 	}
-	if got, err := call(t, NewLocalClient(f.socket), api.ProcScale); err != nil || got != "manager "+string(f.id())+" x" {
+	if got, err := call(t, NewLocalClient(f.socket), api.CallScale.Path); err != nil || got != "manager "+string(f.id())+" x" {
 		t.Errorf("local user of the follower: %q, %v", got, err)
 	}
 	if _, err := echo(t, manager, f.addr, "/f/Fail"); api.CodeOf(err) != api.CodeConflict || err.Error() != "wrapped: port x is taken" {
 		t.Errorf("error: %v", err)
 	}
 	stop := errors.New("first")
-	err := Stream(deadline(t), NewPool(manager).Manager(f.addr), "/f/Count", &ping{"leader"}, func(p *ping) error {
+	err := Follow(deadline(t), NewPool(manager).Manager(f.addr), pingStream("/f/Count"), &ping{"leader"}, func(p *ping) error {
 		if p.Text != "leader0" {
 			t.Errorf("stream: %q", p.Text)
 		}
@@ -185,7 +185,7 @@ func TestForwardRead(t *testing.T) {
 	answers := start(t, c.node(t, api.RoleManager), nil)
 	peers := NewPool(c.node(t, api.RoleManager))
 	f := start(t, c.node(t, api.RoleManager), func(m *Mux) {
-		m.HandlePrefix(api.ProcTasks, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		m.HandlePrefix(api.CallTasks.Path, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			held, err := Hold(w, r)
 			if err != nil {
 				t.Error(err)
@@ -198,7 +198,7 @@ func TestForwardRead(t *testing.T) {
 				t.Error("got an answer from the first manager")
 			}
 			if !held.Try(w, func(w http.ResponseWriter, r *http.Request) {
-				r.URL.Path = api.ProcReport
+				r.URL.Path = api.CallReport.Path
 				peers.Manager(answers.addr).ForwardRead(t.Context(), w, r)
 			}) {
 				t.Error("got no answer from the second manager")
@@ -206,7 +206,7 @@ func TestForwardRead(t *testing.T) {
 		}))
 	})
 	asks := c.node(t, api.RoleManager)
-	if got, err := echo(t, asks, f.addr, api.ProcTasks); err != nil || got != "manager "+string(asks.id())+" x" {
+	if got, err := echo(t, asks, f.addr, api.CallTasks.Path); err != nil || got != "manager "+string(asks.id())+" x" {
 		t.Errorf("%q, %v", got, err)
 	}
 }
@@ -239,7 +239,7 @@ func TestRetryRefusedStream(t *testing.T) {
 		}))
 	})
 	enough := errors.New("enough")
-	err := Stream(deadline(t), NewPool(c.node(t, api.RoleManager)).Manager(f.addr), "/f/Count", &ping{"x"}, func(*ping) error { return enough })
+	err := Follow(deadline(t), NewPool(c.node(t, api.RoleManager)).Manager(f.addr), pingStream("/f/Count"), &ping{"x"}, func(*ping) error { return enough })
 	if !errors.Is(err, enough) {
 		t.Errorf("the stream: %v", err)
 	}
@@ -281,7 +281,7 @@ func TestGracefulShutdown(t *testing.T) {
 		leader := start(t, c.node(t, api.RoleManager), nil)
 		f := start(t, c.node(t, api.RoleManager), func(m *Mux) {
 			m.HandlePrefix("/f/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				r.URL.Path = api.ProcDeploy
+				r.URL.Path = api.CallDeploy.Path
 				held, err := Hold(w, r)
 				if err != nil {
 					t.Error(err)

@@ -17,13 +17,13 @@ func TestStreamAfterARotation(t *testing.T) {
 	var own atomic.Pointer[pki.Credentials]
 	own.Store(c.issue(t, api.RoleManager, time.Now()))
 	manager := start(t, &Security{Credentials: own.Load, Now: time.Now}, func(m *Mux) {
-		HandleStream(m, api.ProcEvents, func(_ context.Context, p *ping, send func(*ping) error) error { return send(p) })
+		ServeStream(m, pingStream(api.CallEvents.Path), func(_ context.Context, p *ping, send func(*ping) error) error { return send(p) })
 	})
 	var state atomic.Pointer[api.Snapshot]
 	caller := c.node(t, api.RoleManager)
 	caller.State = state.Load
 	client := NewPool(caller).Manager(manager.addr)
-	if _, err := call(t, client, api.ProcReport); err != nil {
+	if _, err := call(t, client, api.CallReport.Path); err != nil {
 		t.Fatal(err)
 	}
 
@@ -39,7 +39,7 @@ func TestStreamAfterARotation(t *testing.T) {
 	}}})
 
 	messages := 0
-	err = Stream(deadline(t), client, api.ProcEvents, &ping{}, func(*ping) error {
+	err = Follow(deadline(t), client, pingStream(api.CallEvents.Path), &ping{}, func(*ping) error {
 		messages++
 		return nil
 	})

@@ -58,7 +58,7 @@ func TestCarry(t *testing.T) {
 		_, _ = conn.Write(bytes.ToUpper(request))
 	})
 	n := start(t, c.node(t, api.RoleManager), func(m *Mux) {
-		HandleDuplex(m, procDuplex, func(ctx context.Context, _ *ping, d *Duplex) error {
+		ServeDuplex(m, pingDuplex(procDuplex), func(ctx context.Context, _ *ping, d *Duplex) error {
 			conn, err := net.Dial("tcp", behind)
 			if err != nil {
 				return err
@@ -68,7 +68,7 @@ func TestCarry(t *testing.T) {
 	})
 	client := NewPool(c.node(t, api.RoleManager)).Manager(n.addr)
 	front := listen(t, func(conn *net.TCPConn) {
-		d, err := OpenDuplex(deadline(t), client, procDuplex, &ping{})
+		d, err := Open(deadline(t), client, pingDuplex(procDuplex), &ping{})
 		if err != nil {
 			t.Error(err)
 			return

@@ -29,11 +29,11 @@ const socketBuffer = 1 << 20
 func serveInMemory(t *testing.T, c *cluster) (l *bufconn.Listener, reports *atomic.Int32) {
 	l, reports = bufconn.Listen(socketBuffer), new(atomic.Int32)
 	mux := NewMux()
-	Handle(mux, api.ProcReport, func(_ context.Context, p *ping) (*ping, error) {
+	Serve(mux, pingCall(api.CallReport.Path), func(_ context.Context, p *ping) (*ping, error) {
 		reports.Add(1)
 		return p, nil
 	})
-	HandleStream(mux, api.ProcStreamState, func(ctx context.Context, _ *ping, send func(*ping) error) error {
+	ServeStream(mux, pingStream(api.CallStreamState.Path), func(ctx context.Context, _ *ping, send func(*ping) error) error {
 		wait.Sleep(ctx, 2*bodyTime)
 		return errors.Join(ctx.Err(), send(&ping{}))
 	})
@@ -87,11 +87,11 @@ func TestMessageWithoutData(t *testing.T) {
 		never, end := io.Pipe()
 		defer end.Close()
 		began := time.Now()
-		status, text, err := send(t, workerInMemory(t, c, l), api.ProcReport, never)
+		status, text, err := send(t, workerInMemory(t, c, l), api.CallReport.Path, never)
 		if took := time.Since(began); status == http.StatusOK || took != bodyTime || reports.Load() != 0 {
 			t.Errorf("after %v: %d %q, %v; %d calls reached the procedure", took, status, text, err, reports.Load())
 		}
-		if _, err := call(t, workerInMemory(t, c, l), api.ProcReport); err != nil {
+		if _, err := call(t, workerInMemory(t, c, l), api.CallReport.Path); err != nil {
 			t.Errorf("another worker: %v", err)
 		}
 	})
@@ -103,7 +103,7 @@ func TestStreamOutlastsBodyTime(t *testing.T) {
 		c := newCluster(t)
 		l, _ := serveInMemory(t, c)
 		began := time.Now()
-		err := Stream(t.Context(), workerInMemory(t, c, l), api.ProcStreamState, &ping{}, func(*ping) error { return nil })
+		err := Follow(t.Context(), workerInMemory(t, c, l), pingStream(api.CallStreamState.Path), &ping{}, func(*ping) error { return nil })
 		if took := time.Since(began); err != nil || took != 2*bodyTime {
 			t.Errorf("the stream ended after %v: %v", took, err)
 		}
@@ -128,7 +128,7 @@ func TestSilentGuests(t *testing.T) {
 		if took := untilClosed(silent[over]); took != dialTimeout {
 			t.Errorf("a connection within the limit was open for %v, want %v", took, dialTimeout)
 		}
-		if _, err := call(t, workerInMemory(t, c, l), api.ProcReport); err != nil {
+		if _, err := call(t, workerInMemory(t, c, l), api.CallReport.Path); err != nil {
 			t.Errorf("a member afterwards: %v", err)
 		}
 	})

@@ -35,19 +35,19 @@ func TestAccess(t *testing.T) {
 		procedure string
 		want      string // "": denied
 	}{
-		{"manager", client(manager), api.ProcDeploy, asManager},
-		{"manager", client(manager), api.ProcReport, asManager},
-		{"manager", client(manager), api.ProcAdmit, asManager},
-		{"manager", client(manager), api.ProcInit, ""},
-		{"worker", client(worker), api.ProcReport, asWorker},
-		{"worker", client(worker), api.ProcAdmit, asWorker},
-		{"worker", client(worker), api.ProcDeploy, ""},
-		{"worker", client(worker), api.ProcInit, ""},
+		{"manager", client(manager), api.CallDeploy.Path, asManager},
+		{"manager", client(manager), api.CallReport.Path, asManager},
+		{"manager", client(manager), api.CallAdmit.Path, asManager},
+		{"manager", client(manager), api.CallInit.Path, ""},
+		{"worker", client(worker), api.CallReport.Path, asWorker},
+		{"worker", client(worker), api.CallAdmit.Path, asWorker},
+		{"worker", client(worker), api.CallDeploy.Path, ""},
+		{"worker", client(worker), api.CallInit.Path, ""},
 		{"worker", client(worker), "/orch.cluster/NotThere", ""},
-		{"anonymous", anonymous, api.ProcAdmit, "anonymous x"},
-		{"anonymous", anonymous, api.ProcReport, ""},
-		{"anonymous", anonymous, api.ProcDeploy, ""},
-		{"anonymous", anonymous, api.ProcInit, ""},
+		{"anonymous", anonymous, api.CallAdmit.Path, "anonymous x"},
+		{"anonymous", anonymous, api.CallReport.Path, ""},
+		{"anonymous", anonymous, api.CallDeploy.Path, ""},
+		{"anonymous", anonymous, api.CallInit.Path, ""},
 		{"anonymous", anonymous, "/orch.cluster/NotThere", ""},
 	}
 	for _, tt := range tests {
@@ -86,7 +86,7 @@ func TestBadCertificates(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			for _, procedure := range []string{api.ProcAdmit, api.ProcReport, api.ProcDeploy} {
+			for _, procedure := range []string{api.CallAdmit.Path, api.CallReport.Path, api.CallDeploy.Path} {
 				_, err := echo(t, tt.sec, n.addr, procedure)
 				var answered *api.Error
 				if err == nil || errors.As(err, &answered) || !strings.Contains(err.Error(), tt.says) {
@@ -129,7 +129,7 @@ func TestServerIsChecked(t *testing.T) {
 		{"the node itself", at(worker.id(), worker.addr), ""},
 		{"a manager", peers.Manager(good.addr), ""},
 	} {
-		_, err := call(t, tt.client, api.ProcReport)
+		_, err := call(t, tt.client, api.CallReport.Path)
 		if tt.says == "" && err != nil || tt.says != "" && (err == nil || !strings.Contains(err.Error(), tt.says)) {
 			t.Errorf("%s: %v, want %q", tt.name, err, tt.says)
 		}
@@ -168,7 +168,7 @@ func TestJoinClient(t *testing.T) {
 		{"no TLS", plain.Addr().String(), "does not speak TLS"},
 	} {
 		token := c.token(tt.addr)
-		_, err := Call[ping, ping](deadline(t), NewJoinClient(token, time.Now), api.ProcAdmit, &ping{token.Secret})
+		_, err := Do(deadline(t), NewJoinClient(token, time.Now), pingCall(api.CallAdmit.Path), &ping{token.Secret})
 		if err == nil || !strings.Contains(err.Error(), tt.says) || strings.Contains(err.Error(), token.Secret) {
 			t.Errorf("%s: %v, want an error with %q", tt.name, err, tt.says)
 		}
@@ -202,7 +202,7 @@ func TestForgedForwarding(t *testing.T) {
 		{"anonymous for itself", NewJoinClient(c.token(n.addr), time.Now), forSelf, http.StatusForbidden},
 	}
 	for _, tt := range tests {
-		req, err := http.NewRequestWithContext(deadline(t), http.MethodPost, baseURL+api.ProcDeploy, strings.NewReader("{}"))
+		req, err := http.NewRequestWithContext(deadline(t), http.MethodPost, baseURL+api.CallDeploy.Path, strings.NewReader("{}"))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -236,7 +236,7 @@ func TestForwardedBy(t *testing.T) {
 		{"another's", other.String(), Caller{Identity: other, By: manager.Node}},
 		{"an anonymous caller's", forNobody, Caller{By: manager.Node}},
 	} {
-		r := httptest.NewRequest(http.MethodPost, api.ProcReport, nil)
+		r := httptest.NewRequest(http.MethodPost, api.CallReport.Path, nil)
 		r.Header.Set(callerHeader, tt.header)
 		r = r.WithContext(context.WithValue(r.Context(), peerKey{}, Caller{Identity: manager}))
 		got, err := remoteCaller(r)
@@ -356,14 +356,14 @@ func TestRenewal(t *testing.T) {
 	ctx, cancel := context.WithCancel(deadline(t))
 	counts, ended := make(chan string, 3), make(chan error, 1)
 	go func() {
-		ended <- Stream(ctx, peers.Manager(server.addr), procCount, &ping{}, func(p *ping) error { counts <- p.Text; return nil })
+		ended <- Follow(ctx, peers.Manager(server.addr), pingStream(procCount), &ping{}, func(p *ping) error { counts <- p.Text; return nil })
 	}()
 	for range 3 {
 		<-counts
 	}
 	clientOwn.Store(after)
 	peers.Reset()
-	if got, err := call(t, peers.Manager(server.addr), api.ProcReport); err != nil || got != "manager "+string(after.Identity.Node)+" x" {
+	if got, err := call(t, peers.Manager(server.addr), api.CallReport.Path); err != nil || got != "manager "+string(after.Identity.Node)+" x" {
 		t.Errorf("after the renewal: %q, %v", got, err)
 	}
 	select {
@@ -377,7 +377,7 @@ func TestRenewal(t *testing.T) {
 	}
 	serverOwn.Store(after)
 	ap := netip.MustParseAddrPort(server.addr)
-	if _, err := call(t, peers.Node(&api.Node{ID: after.Identity.Node, Addr: ap.Addr(), APIPort: ap.Port()}), api.ProcReport); err != nil {
+	if _, err := call(t, peers.Node(&api.Node{ID: after.Identity.Node, Addr: ap.Addr(), APIPort: ap.Port()}), api.CallReport.Path); err != nil {
 		t.Errorf("the server does not use its new certificate: %v", err)
 	}
 }
@@ -387,7 +387,7 @@ func TestLimitsOfGuests(t *testing.T) {
 	c := newCluster(t)
 	t.Run("message", func(t *testing.T) {
 		n := start(t, c.node(t, api.RoleManager), nil)
-		_, err := Call[ping, ping](deadline(t), NewJoinClient(c.token(n.addr), time.Now), api.ProcAdmit, &ping{strings.Repeat("x", maxGuestMessage)})
+		_, err := Do(deadline(t), NewJoinClient(c.token(n.addr), time.Now), pingCall(api.CallAdmit.Path), &ping{strings.Repeat("x", maxGuestMessage)})
 		if err == nil || n.calls.Load() != 0 {
 			t.Errorf("a message of more than %d bytes: %v", maxGuestMessage, err)
 		}
@@ -399,14 +399,14 @@ func TestLimitsOfGuests(t *testing.T) {
 		client := NewJoinClient(c.token(n.addr), time.Now)
 		refused := 0
 		for range guestBurst + 10 {
-			if _, err := call(t, client, api.ProcAdmit); api.CodeOf(err) == api.CodeUnavailable && strings.Contains(err.Error(), "too many attempts") {
+			if _, err := call(t, client, api.CallAdmit.Path); api.CodeOf(err) == api.CodeUnavailable && strings.Contains(err.Error(), "too many attempts") {
 				refused++
 			}
 		}
 		if refused != 10 {
 			t.Errorf("%d attempts were refused, want 10", refused)
 		}
-		if _, err := echo(t, c.node(t, api.RoleWorker), n.addr, api.ProcReport); err != nil {
+		if _, err := echo(t, c.node(t, api.RoleWorker), n.addr, api.CallReport.Path); err != nil {
 			t.Errorf("a member meanwhile: %v", err)
 		}
 	})
@@ -425,7 +425,7 @@ func TestGuestsKeepNoMemberOut(t *testing.T) {
 		defer conn.Close()
 	}
 	for _, role := range []api.Role{api.RoleWorker, api.RoleManager} {
-		if _, err := echo(t, c.node(t, role), n.addr, api.ProcReport); err != nil {
+		if _, err := echo(t, c.node(t, role), n.addr, api.CallReport.Path); err != nil {
 			t.Errorf("a %s: %v", role, err)
 		}
 	}

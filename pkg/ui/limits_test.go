@@ -28,12 +28,14 @@ func (s *fixedState) Changed() <-chan struct{} { return nil }
 // Strangers do not keep the leader busy, and a valid link works while they try.
 func TestStrangers(t *testing.T) {
 	mux, calls := rpc.NewMux(), 0
-	for _, procedure := range []string{api.ProcUISignIn, api.ProcUISignOut} {
-		rpc.Handle(mux, procedure, func(context.Context, *api.UISecret) (*api.UISecret, error) {
-			calls++
-			return nil, api.UsedUILink()
-		})
-	}
+	rpc.Serve(mux, api.CallUISignIn, func(context.Context, *api.UISecret) (*api.UISecret, error) {
+		calls++
+		return nil, api.UsedUILink()
+	})
+	rpc.Serve(mux, api.CallUISignOut, func(context.Context, *api.UISecret) (*api.Empty, error) {
+		calls++
+		return nil, api.UsedUILink()
+	})
 	now := time.Now()
 	state := &fixedState{api.Cluster{UI: &api.UISettings{Sessions: []api.UISession{{Digest: api.UIDigest("valid"), Link: true, Expires: now.Add(time.Hour)}}}}}
 	s := &Shared{State: state, Client: rpc.NewHandlerClient(mux), unknown: rpc.NewLimiter[api.NodeID](unknownCodes, unknownCodeEvery, func() time.Time { return now })}
@@ -83,9 +85,9 @@ func TestSources(t *testing.T) {
 func TestViews(t *testing.T) {
 	var streams atomic.Int32
 	mux, lose, log := rpc.NewMux(), make(chan struct{}), slog.New(slog.DiscardHandler)
-	rpc.Handle(mux, api.ProcNodes, func(context.Context, *api.NodesRequest) (*api.NodeList, error) { return &api.NodeList{}, nil })
-	rpc.Handle(mux, api.ProcServices, func(context.Context, *api.ServicesRequest) (*api.ServiceList, error) { return &api.ServiceList{}, nil })
-	rpc.HandleStream(mux, api.ProcEvents, func(ctx context.Context, _ *api.EventsRequest, send func(*api.Events) error) error {
+	rpc.Serve(mux, api.CallNodes, func(context.Context, *api.NodesRequest) (*api.NodeList, error) { return &api.NodeList{}, nil })
+	rpc.Serve(mux, api.CallServices, func(context.Context, *api.ServicesRequest) (*api.ServiceList, error) { return &api.ServiceList{}, nil })
+	rpc.ServeStream(mux, api.CallEvents, func(ctx context.Context, _ *api.EventsRequest, send func(*api.Events) error) error {
 		past := &api.Events{Events: make([]api.ClusterEvent, keptEvents)}
 		past.Events[0] = api.ClusterEvent{Kind: api.KindNode, Name: fmt.Sprint("stream", streams.Add(1))}
 		if err := send(past); err != nil {
@@ -99,7 +101,7 @@ func TestViews(t *testing.T) {
 	})
 	older := rpc.NewMux()
 	older.HandlePrefix("/orch.cluster/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == api.ProcEvents && rpc.ReadOf(r) == api.ReadStale {
+		if r.URL.Path == api.CallEvents.Path && rpc.ReadOf(r) == api.ReadStale {
 			rpc.WriteError(w, r, api.Errorf(api.CodeInvalid, "leave out --stale"))
 		} else {
 			mux.ServeHTTP(w, r)

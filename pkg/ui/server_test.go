@@ -60,7 +60,7 @@ func TestAccess(t *testing.T) {
 // A view does not wait for slow nodes. It gets their answer later, and shares it with other views.
 func TestSlowAnswer(t *testing.T) {
 	mux, release, calls := rpc.NewMux(), make(chan struct{}), 0
-	rpc.Handle(mux, api.ProcUsage, func(context.Context, *api.UsageRequest) (*api.ClusterUsage, error) {
+	rpc.Serve(mux, api.CallUsage, func(context.Context, *api.UsageRequest) (*api.ClusterUsage, error) {
 		calls++
 		<-release
 		return &api.ClusterUsage{Nodes: []api.NodeUsage{{Name: "n1"}}}, nil

@@ -31,7 +31,7 @@ func testRoles(t *testing.T, c *cluster) {
 	demoted := c.leader(t, "n1")
 	left := c.names(demoted)
 	kept := c.shows(t, demoted)
-	if status := c.askAs(t, kept, left[0], api.ProcNetDrops); status != http.StatusOK {
+	if status := c.askAs(t, kept, left[0], api.CallNetDrops.Path); status != http.StatusOK {
 		t.Errorf("a manager asks another node: %d", status)
 	}
 	says(t, c.run(t, left[0], "node", "demote", demoted), []string{demoted + " is a worker"})

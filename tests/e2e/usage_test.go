@@ -119,7 +119,7 @@ func testUsage(t *testing.T, c *cluster) {
 func (c *cluster) pastEvents(ctx context.Context, manager string) (events []api.ClusterEvent, err error) {
 	client := rpc.NewLocalClient(c.find(manager).Socket)
 	defer client.Close()
-	err = rpc.Stream(rpc.WithRead(ctx, api.ReadStale), client, api.ProcEvents, &api.EventsRequest{Since: time.Now().Add(-time.Hour)}, func(first *api.Events) error {
+	err = rpc.Follow(rpc.WithRead(ctx, api.ReadStale), client, api.CallEvents, &api.EventsRequest{Since: time.Now().Add(-time.Hour)}, func(first *api.Events) error {
 		events = first.Events
 		return io.EOF
 	})

@@ -122,7 +122,7 @@ func (c *cluster) start(t *testing.T, node string) {
 
 // write sets a register, which is a label of node n1.
 func (c *cluster) write(ctx context.Context, through, key, value string) error {
-	_, err := rpc.Call[api.UpdateNodeRequest, api.Empty](ctx, c.clients[through], api.ProcUpdateNode,
+	_, err := rpc.Do(ctx, c.clients[through], api.CallUpdateNode,
 		&api.UpdateNodeRequest{Node: "n1", AddLabels: map[string]string{key: value}})
 	return err
 }
@@ -141,7 +141,7 @@ func (c *cluster) stale(node string) (map[string]string, error) {
 }
 
 func (c *cluster) labels(ctx context.Context, through string) (map[string]string, error) {
-	list, err := rpc.Call[api.Empty, api.NodeList](ctx, c.clients[through], api.ProcNodes, &api.Empty{})
+	list, err := rpc.Do(ctx, c.clients[through], api.CallNodes, &api.NodesRequest{})
 	if err != nil {
 		return nil, err
 	}

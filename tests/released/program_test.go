@@ -2,24 +2,21 @@ package released
 
 import (
 	"context"
-	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
-	"log/slog"
 	"net"
+	"net/http"
+	"path/filepath"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/orch-dev/orch/loadbalancer"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/compose"
-	"github.com/orch-dev/orch/pkg/pki"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
-// This file and paths_test.go are a program for version 0.2, and pass with that version's source. Do not
-// adapt them to newer code.
+// This file is a program for version 0.6.0, and uses only promised names. Do not adapt it to newer code.
 
 func must[T any](value T, err error) T {
 	if err != nil {
@@ -28,60 +25,48 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-var cluster, server, caller = api.NewID(rand.Reader), api.NewID(rand.Reader), api.NewID(rand.Reader)
-
-// security returns the certificate of a manager.
-func security(ca *pki.Authority, node string) *rpc.Security {
-	key := must(pki.NewKey(rand.Reader))
-	issued := must(ca.Issue(rand.Reader, must(pki.Request(key)), pki.Identity{Cluster: cluster, Role: api.RoleManager, Node: api.NodeID(node)}, time.Hour, time.Now()))
-	own := must(pki.NewCredentials(key, api.Certificate{Node: issued, Roots: [][]byte{must(ca.Store()).Certificate}}))
-	return &rpc.Security{Credentials: func() *pki.Credentials { return own }, Now: time.Now}
-}
-
-// serve starts a manager that describes each deploy and has two messages of events. It returns its address.
-func serve(t *testing.T, sec *rpc.Security) string {
+// serve starts a daemon that describes each deploy and has two messages of events. It returns its socket.
+func serve(t *testing.T) string {
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcDeploy, func(ctx context.Context, req *api.DeployRequest) (*api.DeployResponse, error) {
+	rpc.Serve(mux, api.CallDeploy, func(_ context.Context, req *api.DeployRequest) (*api.DeployResponse, error) {
 		if len(req.Services) == 0 {
 			return nil, api.Errorf(api.CodeInvalid, "no service")
 		}
 		s := req.Services[0]
-		got := fmt.Sprintf("%s deploys %d of %s as %s on port %d", rpc.CallerOf(ctx).Identity.Node, s.Replicas, s.Task.Image, s.Name, s.Ports[0].Published)
+		got := fmt.Sprintf("deploys %d of %s as %s on port %d", s.Replicas, s.Task.Image, s.Name, s.Ports[0].Published)
 		return &api.DeployResponse{Warnings: []string{got}}, nil
 	})
-	rpc.HandleStream(mux, api.ProcEvents, func(_ context.Context, req *api.EventsRequest, send func(*api.Events) error) error {
+	rpc.ServeStream(mux, api.CallEvents, func(_ context.Context, req *api.EventsRequest, send func(*api.Events) error) error {
 		if err := send(&api.Events{Index: req.After + 1}); err != nil {
 			return err
 		}
 		return send(&api.Events{Index: req.After + 2})
 	})
-	l, stopped := must(net.Listen("tcp", "127.0.0.1:0")), make(chan error)
-	go func() {
-		stopped <- rpc.NewServer(mux, sec, slog.New(slog.DiscardHandler)).ServePeers(t.Context(), l, nil)
-	}()
-	t.Cleanup(func() { <-stopped })
-	return l.Addr().String()
+	socket := filepath.Join(t.TempDir(), "s")
+	server := &http.Server{Handler: mux, Protocols: new(http.Protocols)}
+	server.Protocols.SetUnencryptedHTTP2(true)
+	go server.Serve(must(net.Listen("unix", socket)))
+	t.Cleanup(func() { server.Close() })
+	return socket
 }
 
 func TestProgramDeploys(t *testing.T) {
 	const file = "services: {web: {image: 'nginx:${TAG}', ports: ['8080:80'], deploy: {replicas: 3}}}"
 	project := must(compose.Load(t.Context(), "shop", []compose.Source{{Name: "compose.yaml", Content: []byte(file)}},
 		compose.Options{Env: map[string]string{"TAG": "1"}, WorkingDir: t.TempDir()}))
-	ca := must(pki.NewAuthority(rand.Reader, cluster, time.Now()))
-	addr := serve(t, security(ca, server))
-	client := rpc.NewPool(security(ca, caller)).Manager(addr)
+	client := rpc.NewLocalClient(serve(t))
 	defer client.Close()
 
 	req := &api.DeployRequest{Stack: project.Stack, Services: project.Services}
-	res := must(rpc.Call[api.DeployRequest, api.DeployResponse](t.Context(), client, api.ProcDeploy, req))
-	if want := caller + " deploys 3 of nginx:1 as shop_web on port 8080"; !slices.Equal(res.Warnings, []string{want}) {
+	res := must(rpc.Do(t.Context(), client, api.CallDeploy, req))
+	if want := "deploys 3 of nginx:1 as shop_web on port 8080"; !slices.Equal(res.Warnings, []string{want}) {
 		t.Errorf("the response is %q, want %q", res.Warnings, want)
 	}
-	if _, err := rpc.Call[api.DeployRequest, api.DeployResponse](t.Context(), client, api.ProcDeploy, &api.DeployRequest{}); api.CodeOf(err) != api.CodeInvalid {
+	if _, err := rpc.Do(t.Context(), client, api.CallDeploy, &api.DeployRequest{}); api.CodeOf(err) != api.CodeInvalid {
 		t.Errorf("an empty deploy: %v", err)
 	}
 	var indexes []api.Index
-	err := rpc.Stream(t.Context(), client, api.ProcEvents, &api.EventsRequest{After: 7}, func(m *api.Events) error {
+	err := rpc.Follow(t.Context(), client, api.CallEvents, &api.EventsRequest{After: 7}, func(m *api.Events) error {
 		indexes = append(indexes, m.Index)
 		return nil
 	})

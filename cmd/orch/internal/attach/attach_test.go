@@ -26,7 +26,7 @@ type waitingTask struct {
 func newWaitingTask(t *testing.T) *waitingTask {
 	t.Helper()
 	w, mux := &waitingTask{start: make(chan struct{}), left: make(chan struct{})}, rpc.NewMux()
-	rpc.HandleDuplex(mux, api.ProcAttach, func(ctx context.Context, _ *api.AttachRequest, user *rpc.Duplex) error {
+	rpc.ServeDuplex(mux, api.CallAttach, func(ctx context.Context, _ *api.AttachRequest, user *rpc.Duplex) error {
 		defer close(w.left)
 		if err := user.SendJSON(api.FrameAttached, api.Attached{Task: "blog_web_run_1"}); err != nil {
 			return err

@@ -30,10 +30,10 @@ func TestBackupIsWholeOrAbsent(t *testing.T) {
 	}
 	var broken error
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcBackupKey, func(context.Context, *api.BackupKeyRequest) (*api.BackupKey, error) {
+	rpc.Serve(mux, api.CallBackupKey, func(context.Context, *api.BackupKeyRequest) (*api.BackupKey, error) {
 		return &api.BackupKey{Key: "the-key", Made: true}, nil
 	})
-	rpc.HandleContent(mux, api.ProcBackup, func(context.Context, *api.Empty) (io.ReadCloser, error) {
+	rpc.ServeDownload(mux, api.CallBackup, func(context.Context, *api.Empty) (io.ReadCloser, error) {
 		if broken != nil {
 			return io.NopCloser(io.MultiReader(bytes.NewReader(content.Bytes()[:100_000]), failingReader{broken})), nil
 		}

@@ -21,10 +21,10 @@ import (
 func TestDoctorOnARefusedManager(t *testing.T) {
 	const refused = "this node's certificate expired: run `orch leave --force`"
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcInfo, func(context.Context, *api.Empty) (*api.Info, error) {
+	rpc.Serve(mux, api.CallInfo, func(context.Context, *api.Empty) (*api.Info, error) {
 		return &api.Info{Node: api.Node{Hostname: "n1", Role: api.RoleManager}, Refused: refused}, nil
 	})
-	rpc.Handle(mux, api.ProcDiagnose, func(context.Context, *api.Empty) (*api.NodeFacts, error) {
+	rpc.Serve(mux, api.CallDiagnose, func(context.Context, *api.Empty) (*api.NodeFacts, error) {
 		return &api.NodeFacts{Refused: refused}, nil
 	})
 	stdout, stderr, status := orch.Run(t, t.Context(), "--host", "unix://"+clitest.ServeLocal(t, mux), "doctor")
@@ -75,10 +75,10 @@ n2 fail node down 4m: it does not respond
 // A worker can ask no manager. It still reports its full disk and the lost quorum.
 func TestDoctorOnAWorkerWithoutQuorum(t *testing.T) {
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcInfo, func(context.Context, *api.Empty) (*api.Info, error) {
+	rpc.Serve(mux, api.CallInfo, func(context.Context, *api.Empty) (*api.Info, error) {
 		return &api.Info{Node: api.Node{Hostname: "n4", Role: api.RoleWorker}, NoLeader: true, Managers: 3, ManagersDown: []string{"n2", "n3"}}, nil
 	})
-	rpc.Handle(mux, api.ProcDiagnose, func(context.Context, *api.Empty) (*api.NodeFacts, error) {
+	rpc.Serve(mux, api.CallDiagnose, func(context.Context, *api.Empty) (*api.NodeFacts, error) {
 		return &api.NodeFacts{Disks: []api.DiskUsage{{Path: "/a", Size: 100, Free: 3}}}, nil
 	})
 	stdout, _, _ := orch.Run(t, t.Context(), "--host", "unix://"+clitest.ServeLocal(t, mux), "doctor")

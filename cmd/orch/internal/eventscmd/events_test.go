@@ -22,7 +22,7 @@ func TestEventsOutliveAManager(t *testing.T) {
 	ctx, interrupt := context.WithCancel(t.Context())
 	var asked []api.Index
 	mux := rpc.NewMux()
-	rpc.HandleStream(mux, api.ProcEvents, func(_ context.Context, req *api.EventsRequest, send func(*api.Events) error) error {
+	rpc.ServeStream(mux, api.CallEvents, func(_ context.Context, req *api.EventsRequest, send func(*api.Events) error) error {
 		asked = append(asked, req.After)
 		node := api.ClusterEvent{Kind: api.KindNode, ID: "a1", Name: "n1", What: "down"}
 		switch len(asked) {
@@ -61,7 +61,7 @@ func TestEventsOutliveAManager(t *testing.T) {
 func TestEventsThatWereAskedFor(t *testing.T) {
 	at := time.Date(2026, 1, 31, 15, 0, 0, 0, time.Local)
 	mux := rpc.NewMux()
-	rpc.HandleStream(mux, api.ProcEvents, func(_ context.Context, req *api.EventsRequest, send func(*api.Events) error) error {
+	rpc.ServeStream(mux, api.CallEvents, func(_ context.Context, req *api.EventsRequest, send func(*api.Events) error) error {
 		if !req.Since.Equal(at) {
 			t.Errorf("asked for events since %v", req.Since)
 		}
@@ -111,7 +111,7 @@ func TestEventsShowTheAuditTrail(t *testing.T) {
 	removed := api.ClusterEvent{At: began.Add(2 * time.Second), Kind: api.KindAudit, ID: "2", Name: "RemoveUser", What: "done"}
 	var asked []time.Time
 	mux := rpc.NewMux()
-	rpc.HandleStream(mux, api.ProcEvents, func(_ context.Context, req *api.EventsRequest, send func(*api.Events) error) error {
+	rpc.ServeStream(mux, api.CallEvents, func(_ context.Context, req *api.EventsRequest, send func(*api.Events) error) error {
 		asked = append(asked, req.AuditSince)
 		switch len(asked) {
 		case 1:

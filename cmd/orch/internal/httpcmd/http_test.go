@@ -20,7 +20,7 @@ import (
 func TestHTTPList(t *testing.T) {
 	end := time.Date(2027, 1, 2, 12, 0, 0, 0, time.Local)
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcRoutes, func(context.Context, *api.Empty) (*api.RouteList, error) {
+	rpc.Serve(mux, api.CallRoutes, func(context.Context, *api.RoutesRequest) (*api.RouteList, error) {
 		return &api.RouteList{Routes: []api.RouteEntry{
 			{Host: "a.example", Service: "blog_web", Certificate: &api.RouteCertificate{Issuer: api.LetsEncrypt, NotAfter: end}},
 			{Host: "a.example", Path: "/api", Service: "blog_api", Certificate: &api.RouteCertificate{Secret: "own", NotAfter: end}, Problem: "no task is ready"},
@@ -64,7 +64,7 @@ func jsonOf(t *testing.T, v any) string {
 func TestHTTPFlags(t *testing.T) {
 	var asked *api.UpdateClusterRequest
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcUpdateCluster, func(_ context.Context, req *api.UpdateClusterRequest) (*api.UpdateClusterResponse, error) {
+	rpc.Serve(mux, api.CallUpdateCluster, func(_ context.Context, req *api.UpdateClusterRequest) (*api.UpdateClusterResponse, error) {
 		asked = req
 		return &api.UpdateClusterResponse{}, nil
 	})
@@ -110,7 +110,7 @@ func TestAccessLog(t *testing.T) {
 		Status: 200, Bytes: 512, Duration: 0.0123, UserAgent: "say \"hi\"\x1b[2J",
 	})
 	mux := rpc.NewMux()
-	rpc.HandleStream(mux, api.ProcServiceLogs, func(_ context.Context, req *api.ServiceLogsRequest, send func(*api.LogChunk) error) error {
+	rpc.ServeStream(mux, api.CallServiceLogs, func(_ context.Context, req *api.ServiceLogsRequest, send func(*api.LogChunk) error) error {
 		if !req.Access {
 			return api.Errorf(api.CodeInvalid, "the request is not for the access log")
 		}
@@ -138,7 +138,7 @@ func TestAccessLog(t *testing.T) {
 func TestHTTPAuthority(t *testing.T) {
 	var made []byte
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcAuthority, func(context.Context, *api.Empty) (*api.AuthorityStatus, error) {
+	rpc.Serve(mux, api.CallAuthority, func(context.Context, *api.Empty) (*api.AuthorityStatus, error) {
 		return &api.AuthorityStatus{Authority: []byte("nodes"), HTTP: made}, nil
 	})
 	host := "unix://" + clitest.ServeLocal(t, mux)

@@ -27,7 +27,7 @@ func TestParseNetworkOptions(t *testing.T) {
 func TestCreateNetworkAsInSwarm(t *testing.T) {
 	made := 0
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcCreateNetwork, func(_ context.Context, req *api.CreateNetworkRequest) (*api.NetworkEntry, error) {
+	rpc.Serve(mux, api.CallCreateNetwork, func(_ context.Context, req *api.CreateNetworkRequest) (*api.NetworkEntry, error) {
 		made++
 		return &api.NetworkEntry{Network: api.Network{ID: "n", Name: req.Spec.Name}}, nil
 	})
@@ -50,7 +50,7 @@ func TestCreateNetworkAsInSwarm(t *testing.T) {
 // After an error, the remaining arguments are still processed.
 func TestRemoveContinuesAfterAnError(t *testing.T) {
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcRemoveNetwork, func(_ context.Context, req *api.NetworkRequest) (*api.NetworkEntry, error) {
+	rpc.Serve(mux, api.CallRemoveNetwork, func(_ context.Context, req *api.NetworkRequest) (*api.NetworkEntry, error) {
 		if req.Network == "busy" {
 			return nil, api.Errorf(api.CodeConflict, "network busy is in use")
 		}

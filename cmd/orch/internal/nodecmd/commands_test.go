@@ -15,13 +15,13 @@ import (
 func TestDemoteItself(t *testing.T) {
 	asked := 0
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcUpdateNode, func(context.Context, *api.UpdateNodeRequest) (*api.Empty, error) {
-		return &api.Empty{}, nil
+	rpc.Serve(mux, api.CallUpdateNode, func(context.Context, *api.UpdateNodeRequest) (*api.UpdateNodeResponse, error) {
+		return &api.UpdateNodeResponse{}, nil
 	})
-	rpc.Handle(mux, api.ProcNodes, func(context.Context, *api.NodesRequest) (*api.NodeList, error) {
+	rpc.Serve(mux, api.CallNodes, func(context.Context, *api.NodesRequest) (*api.NodeList, error) {
 		return nil, api.Errorf(api.CodeDenied, "node n1 is not a manager any more")
 	})
-	rpc.Handle(mux, api.ProcInfo, func(context.Context, *api.Empty) (*api.Info, error) {
+	rpc.Serve(mux, api.CallInfo, func(context.Context, *api.Empty) (*api.Info, error) {
 		info := &api.Info{Node: api.Node{ID: "abcdef", Hostname: "n1", Role: api.RoleManager}}
 		if asked++; asked > 1 {
 			info.Node.Role = api.RoleWorker

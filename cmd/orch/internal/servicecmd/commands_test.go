@@ -35,11 +35,11 @@ func TestUpdateWithRegistryAuth(t *testing.T) {
 	}
 	var got api.SetServiceRequest
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcServices, func(context.Context, *api.ServicesRequest) (*api.ServiceList, error) {
+	rpc.Serve(mux, api.CallServices, func(context.Context, *api.ServicesRequest) (*api.ServiceList, error) {
 		web := api.Service{ID: "abc", Spec: api.ServiceSpec{Name: "blog_web", Task: api.TaskSpec{Image: "registry.example.com/web:1"}}}
 		return &api.ServiceList{Services: []api.ServiceEntry{{Service: web}}}, nil
 	})
-	rpc.Handle(mux, api.ProcSetService, func(_ context.Context, req *api.SetServiceRequest) (*api.SetServiceResponse, error) {
+	rpc.Serve(mux, api.CallSetService, func(_ context.Context, req *api.SetServiceRequest) (*api.SetServiceResponse, error) {
 		got = *req
 		return &api.SetServiceResponse{Service: "blog_web", Action: "updated"}, nil
 	})
@@ -64,10 +64,10 @@ func TestServiceRemoveWaits(t *testing.T) {
 	}
 	asked := 0
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcRemoveServices, func(_ context.Context, req *api.RemoveServicesRequest) (*api.RemoveServicesResponse, error) {
+	rpc.Serve(mux, api.CallRemoveServices, func(_ context.Context, req *api.RemoveServicesRequest) (*api.RemoveServicesResponse, error) {
 		return &api.RemoveServicesResponse{Services: []api.RemovedService{{ID: "old", Name: req.Services[0], Stack: "blog"}}}, nil
 	})
-	rpc.Handle(mux, api.ProcTasks, func(_ context.Context, req *api.TasksRequest) (*api.TaskList, error) {
+	rpc.Serve(mux, api.CallTasks, func(_ context.Context, req *api.TasksRequest) (*api.TaskList, error) {
 		if req.Stack != "blog" {
 			t.Errorf("asked for %+v", req)
 		}

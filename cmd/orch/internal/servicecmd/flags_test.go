@@ -33,10 +33,10 @@ type managers struct {
 func (m *managers) run(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcServices, func(context.Context, *api.ServicesRequest) (*api.ServiceList, error) {
+	rpc.Serve(mux, api.CallServices, func(context.Context, *api.ServicesRequest) (*api.ServiceList, error) {
 		return &api.ServiceList{Services: []api.ServiceEntry{{Service: api.Service{ID: "id", Spec: m.now}}}}, nil
 	})
-	rpc.Handle(mux, api.ProcSetService, func(_ context.Context, req *api.SetServiceRequest) (*api.SetServiceResponse, error) {
+	rpc.Serve(mux, api.CallSetService, func(_ context.Context, req *api.SetServiceRequest) (*api.SetServiceResponse, error) {
 		if len(m.others) > 0 {
 			m.now, m.others = m.others[0], m.others[1:]
 			return nil, api.Errorf(api.CodeConflict, "changed at the same time")

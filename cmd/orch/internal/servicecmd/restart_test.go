@@ -28,7 +28,7 @@ func TestRestartOfTaskThatStays(t *testing.T) {
 		rpc.Serve(mux, api.CallRestart, func(context.Context, *api.RestartRequest) (*api.RestartResponse, error) {
 			return &api.RestartResponse{Index: restarted, Services: []api.RestartedService{{Name: "web", Tasks: []string{"web.1"}}}}, nil
 		})
-		rpc.HandleStream(mux, api.ProcWatchStack, func(_ context.Context, _ *api.StackRequest, send func(*api.StackStatus) error) error {
+		rpc.ServeStream(mux, api.CallWatchStack, func(_ context.Context, _ *api.StackRequest, send func(*api.StackStatus) error) error {
 			return send(&api.StackStatus{Index: restarted + 2, Services: []api.ServiceStatus{{Name: "web", Desired: 1, Running: 1, UpToDate: 1, Converged: true}}})
 		})
 		rpc.Serve(mux, api.CallTasks, func(context.Context, *api.TasksRequest) (*api.TaskList, error) {

@@ -18,7 +18,7 @@ import (
 func serveLogs(t *testing.T, asked *api.StackLogsRequest) (host string) {
 	at := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	mux := rpc.NewMux()
-	rpc.HandleStream(mux, api.ProcStackLogs, func(_ context.Context, req *api.StackLogsRequest, send func(*api.LogChunk) error) error {
+	rpc.ServeStream(mux, api.CallStackLogs, func(_ context.Context, req *api.StackLogsRequest, send func(*api.LogChunk) error) error {
 		*asked = *req
 		stamp := ""
 		if req.Options.Timestamps {

@@ -19,7 +19,7 @@ import (
 func TestForwardsAboveTheLimit(t *testing.T) {
 	var streams atomic.Int64
 	mux := rpc.NewMux()
-	rpc.HandleDuplex(mux, api.ProcAttach, func(_ context.Context, _ *api.AttachRequest, user *rpc.Duplex) error { // a task that echoes
+	rpc.ServeDuplex(mux, api.CallAttach, func(_ context.Context, _ *api.AttachRequest, user *rpc.Duplex) error { // a task that echoes
 		streams.Add(1)
 		err := user.SendJSON(api.FrameAttached, api.Attached{Task: "blog_db.1"})
 		for err == nil {

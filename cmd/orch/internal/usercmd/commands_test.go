@@ -16,9 +16,9 @@ func TestRevocationNamesLostManagers(t *testing.T) {
 		return api.NodeEntry{Node: api.Node{Hostname: name, Role: role, State: state}}
 	}
 	mux := rpc.NewMux()
-	rpc.Handle(mux, api.ProcRemoveUser, func(context.Context, *api.RemoveUserRequest) (*api.Empty, error) { return &api.Empty{}, nil })
-	rpc.Handle(mux, api.CallUpdateUser.Path, func(context.Context, *api.UpdateUserRequest) (*api.User, error) { return &api.User{}, nil })
-	rpc.Handle(mux, api.ProcNodes, func(context.Context, *api.NodesRequest) (*api.NodeList, error) {
+	rpc.Serve(mux, api.CallRemoveUser, func(context.Context, *api.RemoveUserRequest) (*api.Empty, error) { return &api.Empty{}, nil })
+	rpc.Serve(mux, api.CallUpdateUser, func(context.Context, *api.UpdateUserRequest) (*api.User, error) { return &api.User{}, nil })
+	rpc.Serve(mux, api.CallNodes, func(context.Context, *api.NodesRequest) (*api.NodeList, error) {
 		return &api.NodeList{Nodes: []api.NodeEntry{
 			node("n1", api.RoleManager, api.NodeReady), node("n2", api.RoleWorker, api.NodeDown), node("n3", api.RoleManager, api.NodeDown),
 		}}, nil
