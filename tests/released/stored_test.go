@@ -2,8 +2,9 @@ package released
 
 import (
 	"encoding/json"
+	"go/ast"
+	"go/types"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -12,18 +13,49 @@ import (
 	"github.com/orch-dev/orch/pkg/network"
 )
 
+const (
+	// stateFile has the lists of the state as TYPE.FIELD, and the classes of files.
+	stateFile = "testdata/state.txt"
+	// classFact starts the line for a class of files.
+	classFact = "file class "
+)
+
+// The state keeps its lists and its classes of files. The recorded facts also say what the last release could store.
+func TestStateListsStay(t *testing.T) {
+	filled := map[string]bool{}
+	for _, snap := range lastStates(t) {
+		noteLists(filled, reflect.ValueOf(*snap))
+	}
+	facts := api.SortedKeys(filled)
+	inspect(t, "pkg/api", func(_ string, n ast.Node) {
+		if spec, is := n.(*ast.ValueSpec); is && len(spec.Values) == 1 && spec.Type != nil && types.ExprString(spec.Type) == "FileClass" {
+			facts = append(facts, classFact+literal(spec.Values[0]))
+		}
+	})
+	Hold(t, stateFile, facts)
+}
+
+// lastStates returns the objects of each state of the last release.
+func lastStates(t *testing.T) (snaps []*api.Snapshot) {
+	t.Helper()
+	for _, state := range states(t) {
+		if strings.HasPrefix(state, Last) {
+			snaps = append(snaps, Objects(t, state))
+		}
+	}
+	return snaps
+}
+
 // The last release's states have everything that the release could store: each kind of record, each class of file,
 // each kind of object, and an entry in each list of the cluster.
 func TestStoredStateLacksNothing(t *testing.T) {
-	names := string(read(t, namesFile))
 	var records []*api.Record
-	var files []*api.File
 	filled := map[string]bool{}
-	for _, state := range states(t) {
-		if strings.HasPrefix(state, Last) {
-			snap := Objects(t, state)
-			records, files = append(records, api.Sorted(snap.Records)...), append(files, api.Sorted(snap.Files)...)
-			noteLists(filled, reflect.ValueOf(*snap))
+	for _, snap := range lastStates(t) {
+		records = append(records, api.Sorted(snap.Records)...)
+		noteLists(filled, reflect.ValueOf(*snap))
+		for _, f := range snap.Files {
+			filled[classFact+string(f.Class)] = true
 		}
 	}
 	for _, kind := range lines(t, recordsFile) {
@@ -31,14 +63,9 @@ func TestStoredStateLacksNothing(t *testing.T) {
 			t.Errorf("no state has a %s record", kind)
 		}
 	}
-	for _, class := range regexp.MustCompile(`const api.FileClass = "(.*)"`).FindAllStringSubmatch(names, -1) {
-		if !slices.ContainsFunc(files, func(f *api.File) bool { return string(f.Class) == class[1] }) {
-			t.Errorf("no state has a file of the class %s", class[1])
-		}
-	}
-	for _, name := range api.SortedKeys(filled) {
-		if isReleased := strings.Contains(names, "\n"+name+" field "); isReleased && !filled[name] {
-			t.Errorf("no state has anything in %s", name)
+	for _, fact := range lines(t, stateFile) {
+		if !filled[fact] {
+			t.Errorf("no state has anything in %s", fact)
 		}
 	}
 }
