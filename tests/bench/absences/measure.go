@@ -11,16 +11,6 @@ import (
 	"github.com/orch-dev/orch/tests/bench/stack"
 )
 
-// version is a version of orch with its figures.
-type version struct {
-	commit       string // empty: the working tree
-	rounds, cuts int
-
-	memory  int                       // KiB
-	returns map[string]figures.Spread // by the name of the absence
-	outages figures.Spread
-}
-
 const (
 	databaseNode = "n3"
 	placement    = `services:
@@ -45,25 +35,23 @@ var absences = []absence{
 	}},
 }
 
-func (v *version) measureReturns(ctx context.Context, c *stack.Cluster) error {
-	if err := v.measureMemory(ctx, c); err != nil {
-		return err
-	}
+// measureReturns returns the times of each absence, by its name.
+func measureReturns(ctx context.Context, c *stack.Cluster, rounds int) (map[string]figures.Spread, error) {
 	blog, err := stack.InstallBlog(ctx, c, placement)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	v.returns = map[string]figures.Spread{}
-	for range v.rounds {
+	returns := map[string]figures.Spread{}
+	for range rounds {
 		for _, a := range absences {
 			took, err := a.measure(ctx, c, blog)
 			if err != nil {
-				return err
+				return nil, err
 			}
-			v.returns[a.name] = append(v.returns[a.name], took)
+			returns[a.name] = append(returns[a.name], took)
 		}
 	}
-	return blog.Check(ctx)
+	return returns, blog.Check(ctx)
 }
 
 // measure returns the time from the end of the absence until the blog accepts a comment.
@@ -87,21 +75,4 @@ func (a absence) measure(ctx context.Context, c *stack.Cluster, blog *stack.Blog
 	}
 	wait.Sleep(ctx, calm)
 	return took, blog.AwaitComment(ctx)
-}
-
-func (v *version) measureMemory(ctx context.Context, c *stack.Cluster) error {
-	wait.Sleep(ctx, 2*calm)
-	for _, n := range c.Nodes() {
-		used, err := figures.ReadUsage(n.NetNS)
-		if err != nil {
-			return err
-		}
-		v.memory += (used.Own + used.File) / len(c.Nodes())
-	}
-	return nil
-}
-
-func (v *version) measureCuts(ctx context.Context, c *stack.Cluster) (err error) {
-	v.outages, err = stack.PowerCuts(ctx, c, v.cuts)
-	return err
 }

@@ -1,6 +1,5 @@
 // Command hollow measures how the cost of a change grows with the cluster: for a node, and for the leader. It runs
-// the real leader and real agents on nodes without containers, beside a release. It needs root and the repository's
-// history, but no engine.
+// the real leader and real agents on nodes without containers. It needs root, but no engine.
 //
 // With -size, it measures only one cluster:
 //
@@ -26,11 +25,10 @@ type options struct {
 	rounds int
 
 	// The others describe a single measurement.
-	size     string
-	only     string
-	aged     bool
-	released bool
-	profile  string
+	size    string
+	only    string
+	aged    bool
+	profile string
 }
 
 func main() {
@@ -40,7 +38,6 @@ func main() {
 	flag.StringVar(&opt.size, "size", "", "measure only one cluster, of `NODESxTASKS`")
 	flag.StringVar(&opt.only, "only", "node,leader", "with -size: the `parts` to measure; node and leader, or some of update, lost-node and lost-manager")
 	flag.BoolVar(&opt.aged, "aged", false, "with -size: first update all services five times")
-	flag.BoolVar(&opt.released, "released", false, "with -size: measure "+releasedCommit)
 	flag.StringVar(&opt.profile, "profile", "", "with -size: write CPU profiles to `PREFIX`-PART-PROCESS.prof")
 	program := figures.Program{Name: "hollow"}
 	figures.WriteFlag(flag.CommandLine, &program.Write)
@@ -59,19 +56,14 @@ func run(ctx context.Context, out *figures.Report, opt options) (err error) {
 	if opt.rounds < 1 {
 		return errors.New("-rounds must be at least 1")
 	}
-	if opt.size == "" && (opt.aged || opt.released || opt.profile != "") {
-		return errors.New("-aged, -released and -profile need -size")
+	if opt.size == "" && (opt.aged || opt.profile != "") {
+		return errors.New("-aged and -profile need -size")
 	}
 	b := &bench{out: out, options: opt}
 	if b.dir, err = os.MkdirTemp("", "orch-bench-"); err != nil {
 		return err
 	}
 	defer os.RemoveAll(b.dir)
-	if opt.size == "" || opt.released {
-		if b.releasedProgram, err = buildReleased(ctx, b.dir); err != nil {
-			return err
-		}
-	}
 	if opt.size != "" {
 		return b.single(ctx)
 	}

@@ -31,17 +31,15 @@ var (
 
 type bench struct {
 	options
-	out             *figures.Report
-	dir             string
-	releasedProgram string
+	out *figures.Report
+	dir string
 }
 
 // subject is a cluster with its samples.
 type subject struct {
 	rig.Config
-	released bool
-	cluster  *rig.Cluster
-	samples  map[rig.Step][]rig.Sample
+	cluster *rig.Cluster
+	samples map[rig.Step][]rig.Sample
 }
 
 func sized(nodes, tasks int) *subject {
@@ -52,9 +50,6 @@ func (s *subject) String() string {
 	name := fmt.Sprintf("%s nodes, %s tasks", figures.Count(s.Nodes), figures.Count(s.Tasks))
 	if s.Updates > 0 {
 		name += ", aged"
-	}
-	if s.released {
-		name += ", " + releasedCommit
 	}
 	return name
 }
@@ -74,17 +69,11 @@ func (b *bench) with(ctx context.Context, subjects []*subject, measure func() er
 }
 
 func (b *bench) start(ctx context.Context, s *subject) (err error) {
-	program := b.releasedProgram
-	if !s.released {
-		if program, err = os.Executable(); err != nil {
-			return err
-		}
-	}
 	if s.Dir, err = os.MkdirTemp(b.dir, ""); err != nil {
 		return err
 	}
 	began := time.Now()
-	if s.cluster, err = rig.Start(ctx, program, s.Config); err != nil {
+	if s.cluster, err = rig.Start(ctx, s.Config); err != nil {
 		return err
 	}
 	s.samples = make(map[rig.Step][]rig.Sample)
@@ -108,14 +97,12 @@ func interleave(subjects []*subject, rounds int, steps ...rig.Step) error {
 	return nil
 }
 
-// steps compares single steps in clusters of several sizes and of both versions.
+// steps compares single steps in clusters of several sizes.
 func (b *bench) steps(ctx context.Context) error {
-	c := comparison{
-		releasedSmall: sized(30, 300), releasedLarge: sized(100, 3000),
-		small: sized(30, 300), large: sized(100, 3000), aged: sized(100, 3000), huge: sized(1000, 30_000),
-	}
-	c.releasedSmall.released, c.releasedLarge.released, c.aged.Updates = true, true, agedUpdates
-	together, alone := []*subject{c.releasedSmall, c.small, c.releasedLarge, c.large, c.aged}, []*subject{c.huge}
+	c := comparison{small: sized(30, 300), large: sized(100, 3000), aged: sized(100, 3000), huge: sized(1000, 30_000)}
+	c.aged.Updates = agedUpdates
+	together := []*subject{c.small, c.large, c.aged}
+	alone := []*subject{c.huge}
 	if err := b.with(ctx, together, func() error { return interleave(together, b.rounds, singleSteps...) }); err != nil {
 		return err
 	}
@@ -148,7 +135,7 @@ func (b *bench) live(ctx context.Context) error {
 
 // single measures the one cluster that the flags describe.
 func (b *bench) single(ctx context.Context) error {
-	s := &subject{released: b.released}
+	s := &subject{}
 	if _, err := fmt.Sscanf(b.size, "%dx%d", &s.Nodes, &s.Tasks); err != nil {
 		return fmt.Errorf("-size %s: write the nodes and the tasks, like 100x3000", b.size)
 	}

@@ -61,11 +61,9 @@ func (c cost) cell(s *subject) string {
 
 func megabytes(bytes uint64) string { return figures.Number(float64(bytes)/1e6) + " MB" }
 
-func stepsTable(subjects ...*subject) figures.Table {
+func stepsTable(s *subject) figures.Table {
 	table := figures.Table{{"CPU time (allocated)", "node: a replaced task", "leader: its plans", "leader: accept an update", "heap: node, leader"}}
-	for _, s := range subjects {
-		table.Add(s.String(), nodeReplaces.cell(s), leaderPlans.cell(s), leaderAccepts.cell(s), s.heaps())
-	}
+	table.Add(s.String(), nodeReplaces.cell(s), leaderPlans.cell(s), leaderAccepts.cell(s), s.heaps())
 	return table
 }
 
@@ -77,8 +75,7 @@ func (s *subject) heaps() string {
 
 // comparison has the clusters whose single steps are measured.
 type comparison struct {
-	releasedSmall, releasedLarge *subject
-	small, large, aged, huge     *subject
+	small, large, aged, huge *subject
 }
 
 func (c comparison) report(out *figures.Report, rounds int) {
@@ -93,24 +90,21 @@ func (c comparison) report(out *figures.Report, rounds int) {
 	}
 	out.Block("sizes", method, forUsers)
 	out.Block("steps", method, forMaintainers)
-	out.Print(method, stepsTable(c.releasedSmall, c.small, c.releasedLarge, c.large, c.aged, c.huge), c.ratios())
+	out.Print(method, c.ratios())
 	fmt.Fprintln(out, "Target: aged over fresh is at most 1.3.")
 }
 
 func (c comparison) ratios() figures.Table {
 	table := figures.Table{{c.large.String(), "CPU time", "allocated"}}
 	for _, row := range []struct {
-		name          string
-		cost          cost
-		subject, base *subject
+		name string
+		cost cost
 	}{
-		{fmt.Sprintf("node, over %s with %d nodes", releasedCommit, c.releasedSmall.Nodes), nodeReplaces, c.large, c.releasedSmall},
-		{"accept an update, over " + releasedCommit, leaderAccepts, c.large, c.releasedLarge},
-		{"node, aged over fresh", nodeReplaces, c.aged, c.large},
-		{"accept an update, aged over fresh", leaderAccepts, c.aged, c.large},
+		{"node, aged over fresh", nodeReplaces},
+		{"accept an update, aged over fresh", leaderAccepts},
 	} {
-		cpu := float64(row.cost.cpu(row.subject)) / float64(row.cost.cpu(row.base))
-		allocated := float64(row.cost.allocated(row.subject)) / float64(row.cost.allocated(row.base))
+		cpu := float64(row.cost.cpu(c.aged)) / float64(row.cost.cpu(c.large))
+		allocated := float64(row.cost.allocated(c.aged)) / float64(row.cost.allocated(c.large))
 		table.Add(row.name, fmt.Sprintf("%.2f", cpu), fmt.Sprintf("%.2f", allocated))
 	}
 	return table

@@ -18,6 +18,7 @@ import (
 
 	"github.com/orch-dev/orch/tests/bench/figures"
 	"github.com/orch-dev/orch/tests/bench/programs"
+	"github.com/orch-dev/orch/tests/released"
 )
 
 // options are the command's flags.
@@ -31,7 +32,7 @@ func main() {
 	var opt options
 	flag.IntVar(&opt.rounds, "rounds", 3, "how often each contender deploys, scales and updates, taking turns")
 	flag.BoolVar(&opt.swarm, "swarm", true, "compare with Docker Swarm")
-	flag.StringVar(&opt.earlier, "earlier", "", "also compare with the orch of this `commit`, such as 97ace29")
+	flag.StringVar(&opt.earlier, "earlier", "", "also compare with the orch of this `commit`, such as "+released.Last)
 	flag.IntVar(&opt.exits, "exits", 12, "containers that are killed")
 	flag.IntVar(&opt.losses, "losses", 6, "nodes that are lost, every other one while it leads, and as many that are drained")
 	flag.IntVar(&opt.changes, "changes", 44, "tasks that are scaled away, until every node's kernel knows")

@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -28,6 +27,7 @@ import (
 	"github.com/orch-dev/orch/pkg/feature/judge"
 	"github.com/orch-dev/orch/pkg/feature/mirrors"
 	"github.com/orch-dev/orch/pkg/feature/netrules"
+	"github.com/orch-dev/orch/pkg/feature/reboots"
 	"github.com/orch-dev/orch/pkg/feature/releases"
 	"github.com/orch-dev/orch/pkg/feature/volumes"
 	"github.com/orch-dev/orch/pkg/feature/webui"
@@ -139,12 +139,13 @@ func newID() string { return api.NewID(rand.Reader) }
 
 // features lists those of pkg/node that check or plan changes.
 func features() feature.List {
-	return slices.Concat(feature.List{
+	return feature.List{
 		volumes.New(volumes.Config{}), mirrors.New(new(mirrors.Keeper)), backups.New(backups.Config{}),
 		frontdoor.New(frontdoor.Config{}), netrules.New(netrules.Config{}), jobs.New(), judge.New(judge.Config{}),
 		addresses.New(new(addresses.Keeper)), addresshooks.New(addresshooks.Config{}),
 		webui.New(webui.Config{}), dockerapi.New(new(dockerapi.Server)),
-	}, newerFeatures(), feature.List{releases.New()})
+		reboots.New(new(reboots.Machine), nil), releases.New(),
+	}
 }
 
 func (c *cluster) openReplica(ctx context.Context) error {
@@ -248,11 +249,7 @@ func (c *cluster) member(id api.NodeID) *member {
 
 // startChild starts a process of this program.
 func (c *cluster) startChild(ctx context.Context, r role, join *member) (*process, error) {
-	program, err := os.Executable()
-	if err != nil {
-		return nil, err
-	}
-	return startProcess(ctx, program, r, order{Config: &c.Config, Join: join})
+	return startProcess(ctx, r, order{Config: &c.Config, Join: join})
 }
 
 func (c *cluster) startProbe(ctx context.Context) error {

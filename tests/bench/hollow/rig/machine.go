@@ -52,11 +52,17 @@ func connect(m *member) (*agent.Directory, *rpc.Pool, error) {
 	return agent.NewDirectory(m.Node.ID, pool, "", addrs, func([]string) {}), pool, nil
 }
 
-// tapped is a connection to the managers that shows each update to tap, before the agent gets it. The adapter has
-// its StreamState.
+// tapped is a connection to the managers that shows each update to tap, before the agent gets it.
 type tapped struct {
 	*agent.Directory
 	tap func(*api.StateUpdate)
+}
+
+func (t tapped) StreamState(ctx context.Context, req api.StreamStateRequest, each func(*api.StateUpdate) error) error {
+	return t.Directory.StreamState(ctx, req, func(u *api.StateUpdate) error {
+		t.tap(u)
+		return each(u)
+	})
 }
 
 // Know keeps the addresses that connect has chosen.

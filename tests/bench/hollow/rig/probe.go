@@ -14,9 +14,6 @@ import (
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
-// nameServer is the address at which the probe answers its tasks.
-const nameServer = "127.0.0.1:53"
-
 // probe is the daemon of the measured node. Its parts are connected as in pkg/node.
 type probe struct {
 	node  api.NodeID

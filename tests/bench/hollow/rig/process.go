@@ -66,7 +66,11 @@ type process struct {
 }
 
 // startProcess returns when the process has carried out its first order. A leader gets new namespaces.
-func startProcess(ctx context.Context, program string, r role, first order) (*process, error) {
+func startProcess(ctx context.Context, r role, first order) (*process, error) {
+	program, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
 	cmd := exec.CommandContext(ctx, program)
 	cmd.Env, cmd.Stderr = append(os.Environ(), roleVariable+"="+string(r)), os.Stderr
 	if r == roleLeader {

@@ -5,11 +5,8 @@
 //	leader.go  the leader: Raft with one member, the planners, and the API of three managers over TLS
 //	probe.go   the daemon of the measured node, called the probe: its agent, data plane and the front door's feed
 //	door.go    the probe's front door
-//	adapter.go the probe's name server
+//	names.go   the probe's name server
 //	crowd.go   the other nodes' agents, in a live cluster
-//
-// The package also compiles in the tree of the release that the benchmark compares with. There, testdata/released
-// replaces adapter.go. So all other files may use only what both trees have.
 package rig
 
 import (
@@ -70,9 +67,10 @@ type Sample struct {
 // Cluster is a running cluster.
 type Cluster struct{ leader *process }
 
-// Start returns when a cluster has settled. The program must call Serve. The caller closes the cluster.
-func Start(ctx context.Context, program string, cfg Config) (*Cluster, error) {
-	leader, err := startProcess(ctx, program, roleLeader, order{Config: &cfg})
+// Start returns when a cluster has settled. This program must call Serve, because the cluster's processes are its copies.
+// The caller closes the cluster.
+func Start(ctx context.Context, cfg Config) (*Cluster, error) {
+	leader, err := startProcess(ctx, roleLeader, order{Config: &cfg})
 	if err != nil {
 		return nil, err
 	}

@@ -8,17 +8,12 @@ import (
 	"path/filepath"
 
 	"github.com/orch-dev/orch/pkg/agent"
-	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/dataplane"
-	"github.com/orch-dev/orch/pkg/feature"
-	"github.com/orch-dev/orch/pkg/feature/reboots"
 	"github.com/orch-dev/orch/pkg/nameserver"
 )
 
-// This file has all that differs from the release. Its counterpart is testdata/released/adapter.go.
-
-// newerFeatures check or plan changes, and the release lacks them.
-func newerFeatures() feature.List { return feature.List{reboots.New(new(reboots.Machine), nil)} }
+// nameServer is the address at which the probe answers its tasks.
+const nameServer = "127.0.0.1:53"
 
 func namesDir(dir string) string { return filepath.Join(dir, "names") }
 
@@ -48,11 +43,4 @@ func openNameServer(ctx context.Context, first order) (handler, error) {
 		return errors.New("its control socket is gone")
 	})
 	return onlyUsage, nil
-}
-
-func (t tapped) StreamState(ctx context.Context, req api.StreamStateRequest, each func(*api.StateUpdate) error) error {
-	return t.Directory.StreamState(ctx, req, func(u *api.StateUpdate) error {
-		t.tap(u)
-		return each(u)
-	})
 }
