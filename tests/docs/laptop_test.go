@@ -12,10 +12,11 @@ import (
 )
 
 // laptopScript makes the laptop's files in $DIR: a fresh clone with the changes of the working tree, and what ssh needs.
-// The laptop has no route to a proxy, so its Go takes modules from this machine's cache, which gets nfpm here.
+// The laptop has no route to a proxy, so its Go takes modules from this machine's cache, which gets them here.
 const laptopScript = `
 	mkdir -p $DIR/clone $DIR/bin
 	git ls-files -z --cached --others --exclude-standard | tar -c --null --ignore-failed-read -T - | tar -x -C $DIR/clone
+	go mod download
 	MAKEFLAGS= make -s --eval 'nfpm: ; $(NFPM) --version' nfpm
 	cd $DIR
 	git -C clone init -q

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -205,17 +204,8 @@ func makeUpgradable(t *testing.T, options *lab.Options) (install func(node, prog
 // buildReleased builds the released program from the repository's history.
 func buildReleased(t *testing.T, commit, output string) {
 	t.Helper()
-	source := t.TempDir()
-	archive := filepath.Join(source, "source.tar")
-	inHistory := exec.CommandContext(t.Context(), "git", "cat-file", "-e", commit).Run() == nil
-	need.Installed(t, "the released commit "+commit+", which `git fetch --unshallow` gets", inHistory)
-	if out, err := exec.CommandContext(t.Context(), "git", "-C", "../..", "archive", "-o", archive, commit).CombinedOutput(); err != nil {
-		t.Fatalf("archive %s: %v: %s", commit, err, out)
-	}
-	if out, err := exec.CommandContext(t.Context(), "tar", "xf", archive, "-C", source).CombinedOutput(); err != nil {
-		t.Fatalf("unpack %s: %v: %s", commit, err, out)
-	}
-	if err := build(t.Context(), "./cmd/orch", output, "-C", source, "-ldflags", "-s -w -X main.version="+commit); err != nil {
+	need.Installed(t, "the released commit "+commit+", which `git fetch --unshallow` gets", released.InHistory(t.Context(), commit))
+	if err := released.Build(t.Context(), commit, "./cmd/orch", output); err != nil {
 		t.Fatal(err)
 	}
 }

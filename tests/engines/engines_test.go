@@ -55,6 +55,7 @@ func build(t *testing.T, args ...[]string) (program string) {
 			t.Fatalf("get the packages of Debian %s: %v", opt.suite, err)
 		}
 	}
+	command(t, "go", "mod", "download") // the commands compile other packages, and have no network
 	program = filepath.Join(t.TempDir(), "engines")
 	command(t, "go", "build", "-o", program, ".")
 	return program

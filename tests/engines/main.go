@@ -15,7 +15,8 @@
 //
 // The engine and the command have a network, process IDs, /run, /sys/fs/bpf, TMPDIR and
 // /var/lib/orch-lab of their own. Everything that they leave there ends with the command,
-// also when engines is killed.
+// also when engines is killed. That network reaches no proxy for Go modules: on a new machine, run
+// `go mod download` first.
 package main
 
 import (

@@ -26,7 +26,6 @@ type options struct {
 	slowClocks bool
 	parts      []string
 	chapters   []string
-	release    string
 	cache      string
 	patience   time.Duration
 }
@@ -67,7 +66,6 @@ func parseFlags(args []string) (options, error) {
 	}
 	selected := flags.String("parts", "readme,by-hand,upgrade,failures,mirrors,patch-night", "the `parts` of the test that run, of "+strings.Join(all, ", "))
 	told := flags.String("chapters", strings.Join(scripts, ","), "the `chapters` of the part story that run")
-	flags.StringVar(&opt.release, "release", "f3650d3", "`commit` of the version that is upgraded")
 	flags.StringVar(&opt.cache, "cache", "", "`directory` for disks (default: orch/hosts in the user's cache directory)")
 	flags.DurationVar(&opt.patience, "patience", 20*time.Minute, "`time` for one command, or for a machine to boot")
 	if err := flags.Parse(args); err != nil {
@@ -120,7 +118,7 @@ func run(ctx context.Context, opt options) (err error) {
 		<-ctx.Done()
 		return nil
 	}
-	t := &trial{site: s, release: opt.release, cache: opt.cache, chapters: opt.chapters}
+	t := &trial{site: s, cache: opt.cache, chapters: opt.chapters}
 	err = t.run(ctx, opt.parts)
 	fmt.Print(t.table())
 	return err

@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+
+	"github.com/orch-dev/orch/tests/released"
 )
 
 // chapter is a script in the directory story. It begins and ends with a blog that is well.
@@ -45,16 +47,16 @@ func (t *trial) story(ctx context.Context) error {
 
 // storyUpgrade sets the blog up with the last release, on the laptop too, and upgrades it.
 func (t *trial) storyUpgrade(ctx context.Context) error {
-	released, err := t.buildRelease(ctx)
+	packages, err := t.buildRelease(ctx)
 	if err != nil {
 		return err
 	}
 	err = t.script(ctx, `tar -C "$DIR" -c . | on me 'mkdir -p released && tar -C released -x'
-		on laptop 'dpkg-deb -x ~me/released/orch_*_amd64.deb released && install released/usr/bin/orch /usr/local/bin/orch'`, "DIR="+released)
+		on laptop 'dpkg-deb -x ~me/released/orch_*_amd64.deb released && install released/usr/bin/orch /usr/local/bin/orch'`, "DIR="+packages)
 	if err != nil {
 		return err
 	}
-	return t.tell(ctx, []chapter{{"upgrade", "an upgrade from " + t.release + " loses no request, task or backup"}}, "released")
+	return t.tell(ctx, []chapter{{"upgrade", "an upgrade from " + released.Last + " loses no request, task or backup"}}, "released")
 }
 
 // tell runs the opening and these chapters, and removes everything. It ends at the first chapter that fails.

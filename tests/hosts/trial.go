@@ -36,7 +36,6 @@ var parts = []part{
 // trial is one run of the checks.
 type trial struct {
 	*site
-	release  string   // commit of the version that is upgraded
 	cache    string   // directory
 	chapters []string // of the story
 	results  []result

@@ -5,11 +5,13 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+
+	"github.com/orch-dev/orch/tests/released"
 )
 
 // upgrade makes a cluster of the last release by hand, and upgrades it from the laptop while a client asks all nodes.
 func (t *trial) upgrade(ctx context.Context) error {
-	released, err := t.buildRelease(ctx)
+	packages, err := t.buildRelease(ctx)
 	if err != nil {
 		return err
 	}
@@ -20,7 +22,7 @@ func (t *trial) upgrade(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := t.createByHand(ctx, released); err != nil {
+	if err := t.createByHand(ctx, packages); err != nil {
 		return err
 	}
 	if _, err := t.typeIn(ctx, "orch context create old --ssh root@n1 root@n2 root@n3 && orch context use old"); err != nil {
@@ -57,13 +59,13 @@ func (t *trial) changeVersions(ctx context.Context) {
 	})
 
 	_, err = t.typeIn(ctx, upgrade)
-	t.check("`orch cluster upgrade` upgrades "+t.release, func(m *machine) error { return errors.Join(err, t.upgraded(ctx, m)) })
+	t.check("`orch cluster upgrade` upgrades "+released.Last, func(m *machine) error { return errors.Join(err, t.upgraded(ctx, m)) })
 
 	// A manager exits if the stored format is too new for it.
 	last := t.machines[2]
 	_, err = last.run(ctx, "apt-get install -y --allow-downgrades ./orch_*.deb")
 	if err == nil {
-		err = t.user.await(ctx, t.release, "orch node inspect --pretty "+last.name)
+		err = t.user.await(ctx, released.Last, "orch node inspect --pretty "+last.name)
 	}
 	t.verdict("the stored format stays: a manager can go back by hand", errors.Join(err, t.manages(ctx, last)))
 
@@ -79,15 +81,16 @@ func (t *trial) upgraded(ctx context.Context, m *machine) error {
 
 // buildRelease returns a directory with the package of the last release.
 func (t *trial) buildRelease(ctx context.Context) (string, error) {
-	dir := filepath.Join(t.cache, "release-"+t.release)
+	dir := filepath.Join(t.cache, "release-"+released.Last)
 	if _, err := os.Stat(dir); err == nil {
 		return dir, nil
 	}
-	say("build release %s, once", t.release)
-	return dir, t.script(ctx, `git clone -q --shared --no-checkout . "$WORK/source"
-		git -C "$WORK/source" checkout -q "$COMMIT"
-		MAKEFLAGS= make -C "$WORK/source" dist ARCHS=amd64 SYSTEMS=linux
-		mv "$WORK/source/dist" "$DIR"`, "COMMIT="+t.release, "DIR="+dir)
+	say("build release %s, once", released.Last)
+	built := filepath.Join(t.work, "release") // the next run removes this directory if the build is killed
+	if err := released.BuildPackages(ctx, released.Last, built); err != nil {
+		return "", err
+	}
+	return dir, t.script(ctx, `mv "$BUILT" "$DIR"`, "BUILT="+built, "DIR="+dir)
 }
 
 // buildBroken gives the laptop the directory "broken", with this version's package but a daemon that does not start.

@@ -1,5 +1,6 @@
-// Command absences measures how soon WordPress answers after an absence of its database's node. It needs root, a Docker Engine,
-// and what `packaging/deps.sh bench` installs. It fails only if an operation does, or an acknowledged write is lost.
+// Command absences measures how soon WordPress answers after an absence of its database's node. It needs root,
+// a Docker Engine, and what `packaging/deps.sh bench` installs. It fails only if an operation does, or an
+// acknowledged write is lost.
 package main
 
 import (
@@ -40,7 +41,7 @@ func run(ctx context.Context, out *figures.Report, rounds int) error {
 	}
 	defer os.RemoveAll(dir)
 	program := filepath.Join(dir, "orch")
-	if err := programs.Build(ctx, "", "github.com/orch-dev/orch/cmd/orch", program); err != nil {
+	if err := programs.Build(ctx, "github.com/orch-dev/orch/cmd/orch", program); err != nil {
 		return err
 	}
 	var returns map[string]figures.Spread

@@ -51,7 +51,7 @@ func run(ctx context.Context, out *figures.Report, rounds int) error {
 	if err != nil {
 		return err
 	}
-	if err := programs.Build(ctx, "", "github.com/orch-dev/orch/cmd/orch", filepath.Join(dir, "orch")); err != nil {
+	if err := programs.Build(ctx, "github.com/orch-dev/orch/cmd/orch", filepath.Join(dir, "orch")); err != nil {
 		return err
 	}
 	docker, err := client.New(client.FromEnv)

@@ -24,9 +24,6 @@ type cluster struct {
 
 const patience = 30 * time.Second
 
-// orchPackage is the program of a lab's nodes.
-const orchPackage = "github.com/orch-dev/orch/cmd/orch"
-
 // newCluster creates a lab that runs a program; down removes it. Labs that exist at the same time need different names.
 func newCluster(ctx context.Context, name, binary string) (_ *cluster, down func(), err error) {
 	name = fmt.Sprintf("bench-%s-%d", name, os.Getpid())

@@ -57,7 +57,7 @@ func run(ctx context.Context, out *figures.Report, opt options) error {
 	}
 	defer os.RemoveAll(dir)
 	binary := filepath.Join(dir, "orch")
-	if err := programs.Build(ctx, "", orchPackage, binary); err != nil {
+	if err := programs.Build(ctx, "github.com/orch-dev/orch/cmd/orch", binary); err != nil {
 		return err
 	}
 	if opt.real {

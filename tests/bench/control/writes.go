@@ -15,7 +15,6 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/tests/bench/figures"
-	"github.com/orch-dev/orch/tests/bench/programs"
 	releases "github.com/orch-dev/orch/tests/released"
 )
 
@@ -51,11 +50,7 @@ func writes(ctx context.Context, out *figures.Report, opt options, dir, binary s
 	released := &contender{name: releasedCommit, binary: filepath.Join(dir, releasedCommit), size: 1, backups: backupsPerSize}
 	today := &contender{name: "today", binary: binary, size: 1, backups: backupsPerSize}
 	large := &contender{name: "tenfold", binary: binary, size: 10, backups: 10 * backupsPerSize}
-	sources := filepath.Join(dir, "sources")
-	if err := programs.Unpack(ctx, releasedCommit, sources); err != nil {
-		return err
-	}
-	if err := programs.Build(ctx, sources, orchPackage, released.binary); err != nil {
+	if err := releases.Build(ctx, releasedCommit, "./cmd/orch", released.binary); err != nil {
 		return err
 	}
 	all := []*contender{released, today, large}

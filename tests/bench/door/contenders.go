@@ -42,7 +42,7 @@ var (
 )
 
 // findContenders returns the available proxies, the front door last. Distributions have no package of Traefik.
-func (b *bench) findContenders(ctx context.Context, out *figures.Report) ([]contender, error) {
+func (b *bench) findContenders(out *figures.Report) []contender {
 	all := []contender{nginx, caddy}
 	if traefikProgram() == "" {
 		fmt.Fprintln(out, "Traefik is left out, because it is not installed. Put it in PATH, or run: micromamba create -p", traefikDir, "-c conda-forge traefik")
@@ -50,12 +50,12 @@ func (b *bench) findContenders(ctx context.Context, out *figures.Report) ([]cont
 	} else {
 		all = append(all, traefik)
 	}
-	if !inHistory(ctx) {
+	if _, err := os.Stat(releasedProgram(b.dir)); err != nil {
 		fmt.Fprintln(out, "The released front door is left out, because the history lacks", releasedCommit+". Run: git fetch --unshallow")
 		out.Refuse("the released front door is left out")
-		return append(all, orch), nil
+		return append(all, orch)
 	}
-	return append(all, released, orch), b.buildReleased(ctx)
+	return append(all, released, orch)
 }
 
 // traefikDir is where packaging/deps.sh installs Traefik.

@@ -11,12 +11,9 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"os/signal"
 	"regexp"
 	"runtime"
-	"slices"
-	"strings"
 	"syscall"
 	"time"
 
@@ -66,13 +63,14 @@ func main() {
 	figures.WriteFlag(flag.CommandLine, &program.Write)
 	flag.Parse()
 	program.Partial = opt.only.String() != ""
-	runtime.LockOSThread() // a new namespace is that of one thread
-	if err := enterNamespace(); err != nil {
-		exit(err)
-	}
+	runtime.LockOSThread() // no other goroutine may end the main thread, or move it to another namespace
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	exit(program.Run(ctx, os.Stdout, func(out *figures.Report) error { return run(ctx, out, opt) }))
+	dir := os.Getenv(dirKey)
+	if dir == "" {
+		exit(prepareAndRun(ctx))
+	}
+	exit(program.Run(ctx, os.Stdout, func(out *figures.Report) error { return run(ctx, out, opt, dir) }))
 }
 
 func exit(err error) {
@@ -95,21 +93,13 @@ type bench struct {
 	rows               []row // measured so far
 }
 
-func run(ctx context.Context, out *figures.Report, opt options) (err error) {
-	if missing := missingPrograms(); len(missing) > 0 {
-		return fmt.Errorf("%s not found: run packaging/deps.sh bench", strings.Join(missing, ", "))
-	}
-	b := &bench{options: opt}
+// run measures. It is called in the benchmark's own namespace, with the directory of prepareAndRun.
+func run(ctx context.Context, out *figures.Report, opt options, dir string) (err error) {
+	b := &bench{options: opt, dir: dir}
 	if b.network, err = newNetwork(); err != nil {
 		return err
 	}
-	if b.dir, err = os.MkdirTemp("", "orch-bench-door-"); err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(b.dir)) }()
-	if b.contenders, err = b.findContenders(ctx, out); err != nil {
-		return err
-	}
+	b.contenders = b.findContenders(out)
 	titles, err := b.titles(ctx)
 	if err != nil {
 		return err
@@ -146,13 +136,6 @@ func (b *bench) withNodes(ctx context.Context, measure func() error) (err error)
 		}
 	}
 	return measure()
-}
-
-func missingPrograms() []string {
-	return slices.DeleteFunc([]string{"caddy", "nginx", "h2load", "ip"}, func(program string) bool {
-		_, err := exec.LookPath(program)
-		return err == nil
-	})
 }
 
 // allowFiles lets this process and its children have n open files.

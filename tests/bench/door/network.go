@@ -25,20 +25,6 @@ type network map[netip.Addr]string
 
 const ownNamespace = "/proc/self/ns/net"
 
-// enteredKey marks the environment of a process in its own network namespace.
-const enteredKey = "ORCH_BENCH_DOOR_NETWORK"
-
-// enterNamespace starts this program again in a new network namespace.
-func enterNamespace() error {
-	if os.Getenv(enteredKey) != "" {
-		return nil
-	}
-	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
-		return fmt.Errorf("make a network namespace, which needs root: %w", err)
-	}
-	return unix.Exec("/proc/self/exe", os.Args, append(os.Environ(), enteredKey+"=1"))
-}
-
 // newNetwork connects the machines to a switch that segments.
 func newNetwork() (network, error) {
 	hub, err := newNamespace()

@@ -5,26 +5,23 @@ import (
 	"os/exec"
 	"path/filepath"
 
-	"github.com/orch-dev/orch/tests/bench/programs"
 	releases "github.com/orch-dev/orch/tests/released"
 )
 
 // releasedCommit is the version that the front door is compared with.
 const releasedCommit = releases.Last
 
-func inHistory(ctx context.Context) bool {
-	return exec.CommandContext(ctx, "git", "cat-file", "-e", releasedCommit+"^{commit}").Run() == nil
+// buildReleased builds this benchmark from the released sources into dir, for its serveCommand. It builds nothing if
+// the history lacks the release.
+func buildReleased(ctx context.Context, dir string) error {
+	if !releases.InHistory(ctx, releasedCommit) {
+		return nil
+	}
+	return releases.Build(ctx, releasedCommit, "./tests/bench/door", releasedProgram(dir))
 }
 
-// buildReleased builds this benchmark from the released sources, for its serveCommand.
-func (b *bench) buildReleased(ctx context.Context) error {
-	sources := filepath.Join(b.dir, "sources")
-	if err := programs.Unpack(ctx, releasedCommit, sources); err != nil {
-		return err
-	}
-	return programs.Build(ctx, sources, "./tests/bench/door", filepath.Join(b.dir, releasedCommit))
-}
+func releasedProgram(dir string) string { return filepath.Join(dir, releasedCommit) }
 
 func startReleased(b *bench, c contender) (*exec.Cmd, error) {
-	return b.releasedNode.door(filepath.Join(b.dir, releasedCommit), c), nil
+	return b.releasedNode.door(releasedProgram(b.dir), c), nil
 }

@@ -66,7 +66,7 @@ func run(ctx context.Context, out *figures.Report, opt options) (err error) {
 	}
 	defer os.RemoveAll(opt.dir)
 	for _, source := range []string{"cmd/orch", "tests/engines", "tests/e2e/probe"} {
-		if err := programs.Build(ctx, "", "github.com/orch-dev/orch/"+source, filepath.Join(opt.dir, filepath.Base(source))); err != nil {
+		if err := programs.Build(ctx, "github.com/orch-dev/orch/"+source, filepath.Join(opt.dir, filepath.Base(source))); err != nil {
 			return err
 		}
 	}

@@ -39,7 +39,7 @@ func run(ctx context.Context, out *figures.Report, cuts int) (err error) {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := programs.Build(ctx, "", "github.com/orch-dev/orch/cmd/orch", filepath.Join(dir, "orch")); err != nil {
+	if err := programs.Build(ctx, "github.com/orch-dev/orch/cmd/orch", filepath.Join(dir, "orch")); err != nil {
 		return err
 	}
 	return stack.WithImages(ctx, []images.App{images.PostgreSQL}, func() error { return measure(ctx, out, filepath.Join(dir, "orch"), cuts) })

@@ -54,7 +54,7 @@ func run(ctx context.Context, out *figures.Report, opt options) error {
 	}
 	defer os.RemoveAll(dir)
 	program := filepath.Join(dir, "orch")
-	if err := programs.Build(ctx, "", "github.com/orch-dev/orch/cmd/orch", program); err != nil {
+	if err := programs.Build(ctx, "github.com/orch-dev/orch/cmd/orch", program); err != nil {
 		return err
 	}
 	probe, err := programs.BuildProbe(ctx, dir)

@@ -53,7 +53,7 @@ func run(ctx context.Context, out *figures.Report, opt options) error {
 	b := bench{dir: dir, program: opt.program}
 	if b.program == "" {
 		b.program = filepath.Join(dir, "orch")
-		if err := programs.Build(ctx, "", "github.com/orch-dev/orch/cmd/orch", b.program); err != nil {
+		if err := programs.Build(ctx, "github.com/orch-dev/orch/cmd/orch", b.program); err != nil {
 			return err
 		}
 	}

@@ -20,17 +20,15 @@ func Image(version string) string { return fmt.Sprintf("orch-bench-probe:%s-%d",
 // BuildProbe builds the program of the tasks, one static binary that is the whole image.
 func BuildProbe(ctx context.Context, dir string) ([]byte, error) {
 	path := filepath.Join(dir, "probe")
-	if err := Build(ctx, "", "github.com/orch-dev/orch/tests/e2e/probe", path); err != nil {
+	if err := Build(ctx, "github.com/orch-dev/orch/tests/e2e/probe", path); err != nil {
 		return nil, err
 	}
 	return os.ReadFile(path)
 }
 
-// Build compiles a program from the sources in dir, or in the working directory if dir is
-// empty.
-func Build(ctx context.Context, dir, name, path string) error {
+// Build compiles a program of this version. released.Build compiles one of an earlier commit.
+func Build(ctx context.Context, name, path string) error {
 	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", path, name)
-	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if text, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build %s: %w: %s", name, err, text)
@@ -45,24 +43,6 @@ func Root(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("find the repository: %w", err)
 	}
 	return string(bytes.TrimSpace(root)), nil
-}
-
-// Unpack writes a commit's files to a new directory.
-func Unpack(ctx context.Context, commit, dir string) error {
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		return err
-	}
-	root, err := Root(ctx)
-	if err != nil {
-		return err
-	}
-	archive := filepath.Join(dir, "source.tar")
-	for _, command := range [][]string{{"git", "-C", root, "archive", "-o", archive, commit}, {"tar", "xf", archive, "-C", dir}} {
-		if text, err := exec.CommandContext(ctx, command[0], command[1:]...).CombinedOutput(); err != nil {
-			return fmt.Errorf("unpack commit %s: %w: %s", commit, err, text)
-		}
-	}
-	return nil
 }
 
 // ImportImages creates both versions of the image in an engine.

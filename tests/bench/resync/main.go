@@ -80,7 +80,7 @@ func run(ctx context.Context, out *figures.Report, s settings) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-	if err := programs.Build(ctx, "", orchPackage, filepath.Join(dir, thisProgram)); err != nil {
+	if err := programs.Build(ctx, orchPackage, filepath.Join(dir, thisProgram)); err != nil {
 		return err
 	}
 	if s.joins > 0 {
@@ -91,11 +91,7 @@ func run(ctx context.Context, out *figures.Report, s settings) (err error) {
 	if s.rounds <= 0 {
 		return nil
 	}
-	source := filepath.Join(dir, "source")
-	if err := programs.Unpack(ctx, released.Version04, source); err != nil {
-		return err
-	}
-	if err := programs.Build(ctx, source, orchPackage, filepath.Join(dir, releasedProgram)); err != nil {
+	if err := released.Build(ctx, released.Version04, "./cmd/orch", filepath.Join(dir, releasedProgram)); err != nil {
 		return err
 	}
 	return reportSpeeds(ctx, out, dir, s.rounds)

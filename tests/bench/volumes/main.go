@@ -61,7 +61,7 @@ func run(ctx context.Context, out *figures.Report, size int, quarter bool, fileS
 	}
 	defer os.RemoveAll(dir)
 	program := filepath.Join(dir, "orch")
-	if err := programs.Build(ctx, "", "github.com/orch-dev/orch/cmd/orch", program); err != nil {
+	if err := programs.Build(ctx, "github.com/orch-dev/orch/cmd/orch", program); err != nil {
 		return err
 	}
 	docker, err := client.New(client.FromEnv)

@@ -5,7 +5,7 @@ on me -n 'rm -rf .docker'
 if said=$(deploy hello 2>&1); then
 	fail "a deploy without a login has succeeded: $said"
 fi
-[ "$PACKAGES" = released ] || says 'docker login' echo "$said"
+says 'docker login' echo "$said"
 
 jq -n --arg host "$registry" '{auths: {($host): {auth: "ada:only-for-tests" | @base64}}}' |
 	on me 'install -D -m 600 /dev/stdin .docker/config.json' # what `docker login` writes

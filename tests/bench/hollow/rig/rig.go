@@ -67,8 +67,8 @@ type Sample struct {
 // Cluster is a running cluster.
 type Cluster struct{ leader *process }
 
-// Start returns when a cluster has settled. This program must call Serve, because the cluster's processes are its copies.
-// The caller closes the cluster.
+// Start returns when a cluster has settled. The caller closes the cluster.
+// The cluster's processes run this program, so it must call Serve.
 func Start(ctx context.Context, cfg Config) (*Cluster, error) {
 	leader, err := startProcess(ctx, roleLeader, order{Config: &cfg})
 	if err != nil {
