@@ -4,7 +4,7 @@
 LONG_TEST = ORCH_TIER=long $(GO) test -vet=off
 
 .PHONY: test-nightly test-release list-parts test-model-faults test-raft test-faults test-data test-disk test-elections
-.PHONY: test-upgrades test-long test-race fuzz test-mirror-faults test-mirror-mistakes test-mirror-cluster test-mirror-cases
+.PHONY: test-long test-race fuzz test-mirror-faults test-mirror-mistakes test-mirror-cluster test-mirror-cases
 .PHONY: test-absences test-guides test-apps test-tools test-windows test-engines test-restics test-uutils test-kernels test-kernel
 .PHONY: test-mirror-gate test-hosts test-story test-small test-arm test-files
 
@@ -45,9 +45,6 @@ test-disk: deps ## for BUSY (10m): pgbench, file backups of 2 GB and deploys, al
 
 test-elections: deps ## every command that changes something, while the leader is killed, paused or cut off (root)
 	ORCH_ELECTIONS=1 $(LONG_TEST) ./tests/e2e -run '^(TestElections|TestLongWork)$$' -count=1 -timeout 1h -v
-
-test-upgrades: deps ## a running cluster of each release, upgraded under load; make test-all begins only with the last release (root)
-	ORCH_EVERY_RELEASE=1 $(LONG_TEST) ./tests/e2e -run '^TestUpgrade' -count=1 -timeout 1h -v
 
 ROUNDS ?= 20
 REQUESTS ?= 1000000

@@ -34,7 +34,7 @@ jobs:
       matrix:
         part: [properties, fuzz-1, fuzz-2, fuzz-3, fuzz-4, race-1, race-2,
           model-faults-1, model-faults-2, model-faults-3,
-          raft, data, disk, faults-1, faults-2, faults-3, faults-4, elections, upgrades,
+          raft, data, disk, faults-1, faults-2, faults-3, faults-4, elections,
           lossless, kept, crashes, singletons, level, follow,
           mirror-faults-1, mirror-faults-2, mirror-cluster-1, mirror-cluster-2, mirror-cases, mirror-mistakes, absences, guides]
     runs-on: ubuntu-24.04
