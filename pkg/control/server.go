@@ -27,9 +27,9 @@ type Config struct {
 	Version string
 	// Sign is nil without an external CA.
 	Sign members.Signer
-	// Refused returns why other nodes refuse this node, and what to do; "" if they accept it.
-	// Optional.
-	Refused func() string
+	// Refused returns why other nodes refuse this node, and what to do; nil if they accept it.
+	// The error says that nothing was done. Optional.
+	Refused func() error
 	// HistoryDir is the directory for the past load and past events. Optional.
 	HistoryDir string
 	// Trail is the node's audit trail, which this manager shows to admins and to other managers. Optional.

@@ -125,8 +125,17 @@ func (n *node) showObstacle(self identity.Self, from state, why string) state {
 	return next
 }
 
-// excluded is refused, but also explains why a node has no contact with managers that may be up.
-func (m *member) excluded() string {
+// excluded returns whyExcluded as an error for each kind of caller, or nil.
+func (m *member) excluded() error {
+	why := m.whyExcluded()
+	if why == "" {
+		return nil
+	}
+	return m.cannotServe(api.NotDone("%s", why), tryAnotherOrRenew)
+}
+
+// whyExcluded is refused, but also explains why a node has no contact with managers that may be up.
+func (m *member) whyExcluded() string {
 	why, g := m.refused(), m.manager.Load()
 	switch {
 	case why != "" || !m.agent.Leaderless():
@@ -140,11 +149,10 @@ func (m *member) excluded() string {
 }
 
 // authorityWasReplaced explains why a node cannot connect to managers that answer. It returns the reason, a colon and the
-// advice. Users get it too, if their context still leads to this node.
+// advice.
 func authorityWasReplaced(hostname string) string {
 	return fmt.Sprintf("the cluster's CA seems to have been replaced without %s, as after a break-in: check that with `orch node ls` on another manager. "+
-		"If that manager has a leader, remove %[1]s there, run `orch leave --force` on %[1]s, and join it again. After a break-in on %[1]s, install it anew first. "+
-		"A user whose commands go to %[1]s needs new access from an admin (`orch user renew`)", hostname)
+		"If that manager has a leader, remove %[1]s there, run `orch leave --force` on %[1]s, and join it again. After a break-in on %[1]s, install it anew first", hostname)
 }
 
 // movedWithoutLeader explains why the other managers do not find this one while there is no leader to record its new

@@ -120,7 +120,7 @@ func (n *node) member() (*member, error) {
 	if m, running := s.(*member); running {
 		return m, nil
 	}
-	return nil, s.unavailable()
+	return nil, n.cannotServe(s.unavailable(), tryAnotherManager)
 }
 
 // manager returns what runs on a manager, or an error that says why there is none.
@@ -132,7 +132,11 @@ func (n *node) manager() (*manager, error) {
 	if g := m.manager.Load(); g != nil {
 		return g, nil
 	}
-	return nil, api.Errorf(api.CodeInvalid, "node %s is a worker: run this on a manager; if none is left, restore a backup (`orch cluster restore`)", n.Hostname)
+	return nil, &rpc.ErrorByCaller{
+		Operator: api.Errorf(api.CodeInvalid, "node %s is a worker: run this on a manager; if none is left, restore a backup (`orch cluster restore`)", n.Hostname),
+		User:     n.userAtWorker(),
+		Node:     api.Errorf(api.CodeInvalid, "node %s is a worker: ask a manager", n.Hostname),
+	}
 }
 
 // ServeHTTP answers calls from the local socket and from other nodes.
@@ -197,7 +201,7 @@ func (b *base) checkNode(view *api.Snapshot, caller rpc.Caller, procedure string
 func (m *member) mayUse(caller rpc.Caller, procedure string) error {
 	g := m.manager.Load()
 	if g == nil {
-		return api.Errorf(api.CodeDenied, "node %s is not a manager: users call managers", m.Hostname)
+		return m.userAtWorker()
 	}
 	if caller.By != "" {
 		if err := g.control.MayForward(caller.By); err != nil {
@@ -249,5 +253,10 @@ func (n *node) serveCluster(w http.ResponseWriter, r *http.Request) {
 	if api.Procedures[r.URL.Path].Access == api.AccessMember { // the caller is an agent, which then asks another manager
 		code = api.CodeUnavailable
 	}
-	rpc.WriteError(w, r, api.Errorf(code, "node %s is a worker: run this on a manager (%s)", n.Hostname, m.managerNames()))
+	managers := m.managerNames()
+	rpc.WriteError(w, r, &rpc.ErrorByCaller{
+		Operator: api.Errorf(code, "node %s is a worker: run this on a manager (%s)", n.Hostname, managers),
+		User:     n.userAtWorker(),
+		Node:     api.Errorf(code, "node %s is a worker: ask a manager (%s)", n.Hostname, managers),
+	})
 }

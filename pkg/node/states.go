@@ -36,6 +36,7 @@ import (
 //	while old files are removed                        the start removes the rest (Identity.HasOldFiles)
 type state interface {
 	// unavailable is the answer to a call that only a member can serve. A member has none.
+	// Its text is "REASON: ADVICE" for the node's operator: see cannotServe.
 	unavailable() error
 }
 

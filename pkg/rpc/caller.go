@@ -36,6 +36,7 @@ func WithCaller(ctx context.Context, c Caller) context.Context {
 	if ctx.Value(witnessKey{}) != nil {
 		ctx = context.WithValue(ctx, witnessKey{}, nil)
 	}
+	ctx = withFirstCaller(ctx, c)
 	return context.WithValue(WithGuard(ctx, nil), callerKey{}, c)
 }
 

@@ -93,6 +93,7 @@ func (c *Client) forward(lost func(error) error, answered func(*http.Response) e
 // WriteError answers a request with an error, in the format of its client. A stream has its
 // errors in the body, so a header tells [Held.Try] that nothing was done.
 func WriteError(w http.ResponseWriter, r *http.Request, err error) {
+	err = ForCaller(r.Context(), err)
 	witnessOf(r.Context()).Ended(err)
 	if e := new(api.Error); IsStream(r) && errors.As(err, &e) && e.NotDone {
 		w.Header().Set(undoneHeader, "1")

@@ -138,8 +138,10 @@ func DoAtAny[Req, Res any](ctx context.Context, manager func() *Client, call api
 	return res, err
 }
 
-// repeats reports whether the client repeats calls of a procedure.
+// repeats reports whether the client repeats calls of a procedure. A user calls no particular manager, so any of them
+// may answer a user's read of a node.
 func (c *Client) repeats(procedure string) bool {
 	p, known := api.Procedures[procedure]
-	return c.persistent && known && p.By != api.ByNode
+	anyManagerWillDo := p.By != api.ByNode || (c.managers != nil && p.Effect == api.Reads)
+	return c.persistent && known && anyManagerWillDo
 }

@@ -79,7 +79,7 @@ func hostOf(addr string) string {
 
 // ended shows a handler's result to the call's witness, and converts the result for the client.
 func ended(ctx context.Context, err error) error {
-	err = withCause(ctx, err)
+	err = ForCaller(ctx, withCause(ctx, err))
 	witnessOf(ctx).Ended(err)
 	return toWire(err)
 }

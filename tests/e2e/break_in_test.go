@@ -174,6 +174,7 @@ func (b *breakIn) testUsers(t *testing.T) {
 		b.as(t, "", "context", "update", "bob", "--manager", b.find(node).Addr.String())
 		_, err := b.fromComputer(t, b.home, nil, "--context", "bob", "node", "ls")
 		says(t, fmt.Sprint(err), []string{"`orch user renew`"})
+		saysNot(t, fmt.Sprint(err), "orch leave")
 	}
 	b.as(t, "ada", "user", "renew", "bob", "--output", "renewed.orch")
 	if out, err := b.fromComputer(t, b.home, []string{"ORCH_ACCESS=renewed.orch"}, "node", "ls"); err != nil {

@@ -33,7 +33,7 @@ func New(cfg Config) feature.Feature {
 		},
 		RunManager: func(ctx context.Context, m *feature.Manager) error {
 			page := &ui.Shared{
-				Node: m.Node, Hostname: cfg.Hostname, State: m.Replica, Client: rpc.NewLocalClient(cfg.Socket),
+				Node: m.Node, Hostname: cfg.Hostname, State: m.Replica, Client: rpc.NewVisitorClient(cfg.Socket),
 				Log: m.Log.With("part", "page"), Refused: cfg.Refused,
 			}
 			return page.Run(ctx)
