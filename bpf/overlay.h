@@ -35,7 +35,7 @@ struct vxlanhdr {
 };
 
 /* The answer repeats the bytes that follow the inner Ethernet header: room for an IPv4 and a
- * UDP header, and 16 bytes. Nodes of version 0.1 repeat only 16 bytes.
+ * UDP header, and 16 bytes.
  */
 #define PROBE_BYTES 44
 

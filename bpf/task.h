@@ -125,7 +125,7 @@ static __always_inline int to_outside(struct __sk_buff *skb, const struct node_c
 	/* Many nodes have no IPv6 route to the outside: tell the task. */
 	if (p->v6 && !own && !fe && route6(skb, &p->daddr6) == BPF_FIB_LKUP_RET_UNREACHABLE)
 		return refuse(skb, p, ICMP_HOST_UNREACHABLE, DROP_NO_ROUTE);
-	/* The node answers its tasks at link-local addresses (DNS). */
+	/* Tasks on internal networks reach only their node and published ports. */
 	if (!own && !fe && !(task->flags & ENDPOINT_OUTSIDE))
 		return refuse(skb, p, ICMP_PROHIBITED, DROP_INTERNAL);
 	/* The node's own processes call tasks directly. */

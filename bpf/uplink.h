@@ -16,8 +16,8 @@
  * address, as direct server return needs.
  *
  * If the probe names a port, the answer travels like a task's reply, and so tests the way back too.
+ *
  * Otherwise it goes to the probe's source port, so that the result depends on one direction only.
- * Nodes up to version 0.5 always answer there.
  */
 static __noinline int answer_probe(struct __sk_buff *skb, const struct node_config *cfg,
 				   const struct packet *outer, __be32 node, __be16 port)

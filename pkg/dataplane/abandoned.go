@@ -14,7 +14,7 @@ import (
 
 // If a client vanishes, the task's kernel gives up without a FIN or reset. The session and the flow would then stay
 // as long as those of an idle connection. So the task's node sends the missing reset from the task's namespace. It
-// takes the path of a reply, and ends both entries, also with direct server return and on a node of an earlier release.
+// takes the path of a reply, and ends both entries, also with direct server return.
 
 // TaskSockets gives access to the sockets of this node's tasks.
 type TaskSockets struct {

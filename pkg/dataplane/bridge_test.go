@@ -28,7 +28,7 @@ func TestBridges(t *testing.T) {
 		n.dp, err = dataplane.Open(dataplane.Config{PinDir: n.pins, Uplink: "br0", Mode: n.mode, MaxFlows: 16384, MaxSessions: 16384})
 		return err
 	})
-	links := netdev.New(netdev.Config{Uplink: "br0", DNSAddr: netip.MustParseAddr("169.254.20.53"), Pool: pool, Pool6: pool6})
+	links := netdev.New(netdev.Config{Uplink: "br0", Pool: pool, Pool6: pool6})
 	n.must(func() error { return links.Setup() })
 	n.setEntrances(api.Entrance{IfIndex: c.index(n.space, "docker0"), Clients: true})
 	c.apply(c.backends(1)...)

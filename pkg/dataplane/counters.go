@@ -22,9 +22,6 @@ var moreCounters = map[string]string{
 // readCounter reads the value that each CPU has for an id. It may return none if nothing was counted.
 func readCounter[V any](maps map[string]*ebpf.Map, name string, id uint32) ([]V, error) {
 	low := maps[name]
-	if low == nil { // tests also load the programs of earlier releases
-		return nil, nil
-	}
 	if id < low.MaxEntries() {
 		return perCPU[V](low, id)
 	}
@@ -46,9 +43,6 @@ func sumStats(maps map[string]*ebpf.Map, name string, id uint32) (sum bpf.OrchSt
 // clearStats sets a counter to zero.
 func clearStats[V any](maps map[string]*ebpf.Map, name string, id uint32) error {
 	low := maps[name]
-	if low == nil {
-		return nil
-	}
 	if id >= low.MaxEntries() {
 		return deleteKeys(maps[moreCounters[name]], []uint32{id})
 	}

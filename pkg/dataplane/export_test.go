@@ -6,10 +6,13 @@ import (
 	"net/netip"
 	"os"
 	"reflect"
+	"slices"
 	"sync/atomic"
 	"testing"
 
 	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/asm"
+	"github.com/cilium/ebpf/btf"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
@@ -50,7 +53,34 @@ func LoadKeepingMarks() (*ebpf.CollectionSpec, error) {
 	return spec, spec.Variables[bpf.OrchVarKeepsMarks].Set(true)
 }
 
-// CloseMergeDevice gives the merge device the filter of earlier versions.
+// LoadOtherLayout returns the programs as another version might have them. Flows lack syn_at there, so their maps are
+// converted. Endpoints lack their slot, so the programs of either version must wait for a plan after the other's.
+func LoadOtherLayout() (*ebpf.CollectionSpec, error) {
+	spec, err := bpf.LoadOrch()
+	if err != nil {
+		return nil, err
+	}
+	memberOf(spec.Maps[bpf.OrchMapFlows], "syn_at").Name = "other" // all maps of flows share the type
+	memberOf(spec.Maps[bpf.OrchMapEndpoints], "slot").Name = "other"
+	return spec, nil
+}
+
+// memberOf returns the type information of a member of a map's values.
+func memberOf(m *ebpf.MapSpec, name string) *btf.Member {
+	members := btf.UnderlyingType(m.Value).(*btf.Struct).Members
+	return &members[slices.IndexFunc(members, func(member btf.Member) bool { return member.Name == name })]
+}
+
+// dropAll returns a program that drops every packet.
+func dropAll() *ebpf.ProgramSpec {
+	const shot = 2 // TC_ACT_SHOT of linux/pkt_cls.h
+	return &ebpf.ProgramSpec{
+		Name: "orch_drop", Type: ebpf.SchedCLS, License: "Dual BSD/GPL",
+		Instructions: asm.Instructions{asm.Mov.Imm(asm.R0, shot), asm.Return()},
+	}
+}
+
+// CloseMergeDevice gives the merge device a filter that drops every packet.
 func CloseMergeDevice() error {
 	dev, err := findMergeDevice()
 	if err != nil {

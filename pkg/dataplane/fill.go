@@ -41,7 +41,7 @@ func (d *Dataplane) fill(have *state) (list []TableFill, uncounted bool) {
 			{Name: "backends", Used: len(have.backends), Size: int(d.cfg.MaxBackends) - 1, OfPlan: true},
 		}
 	}
-	for _, group := range flowMapsIn(d.maps) {
+	for _, group := range allFlowMaps {
 		for _, name := range group.names() {
 			m := d.maps[name]
 			c, isCounted := d.censuses[name]

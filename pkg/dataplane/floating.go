@@ -64,7 +64,7 @@ func (d *Dataplane) FollowHolder(addr, holder netip.Addr) ([]api.OpenFlow, error
 		return changed
 	}
 	var errs []error
-	for _, group := range flowMapsIn(d.maps) {
+	for _, group := range allFlowMaps {
 		if addr.Is4() {
 			errs = append(errs, edit(d.maps[group.sessions], func(k bpf.OrchSessionKey, v *bpf.OrchSession) bool {
 				return follow(sessionID(k, *v), k, v)

@@ -214,7 +214,7 @@ func testTaskCallsFloatingAddress(t *testing.T, c *cluster) {
 	c.apply(c.backends(1, 2, 3)...)
 }
 
-// A connection that an earlier version has masqueraded stays with netfilter.
+// A connection that is masqueraded already stays with netfilter.
 func testMasqueradedCallGoesOn(t *testing.T, c *cluster) {
 	own, addr := c.caller.node, netip.MustParseAddr("172.31.77.55")
 	at := netip.AddrPortFrom(addr, publishedPort)

@@ -23,9 +23,6 @@ type gaps struct {
 // writeGaps begins and ends the gaps of a plan whose frontends are in d.have. A gap keeps its first end, also from an
 // earlier daemon, until the frontend has a backend for new flows.
 func (d *Dataplane) writeGaps(frontends []api.Frontend) error {
-	if d.maps[bpf.OrchMapGaps] == nil { // tests also load the programs of earlier releases
-		return nil
-	}
 	if err := d.readGaps(); err != nil {
 		return err
 	}
@@ -109,9 +106,6 @@ func (d *Dataplane) endGap(id uint32) error {
 
 // readGap returns the zero value for a frontend without a gap.
 func readGap(m *ebpf.Map, id uint32) (gap bpf.OrchGap, err error) {
-	if m == nil {
-		return gap, nil
-	}
 	if err := m.Lookup(id, &gap); err != nil && !errors.Is(err, ebpf.ErrKeyNotExist) {
 		return gap, fmt.Errorf("read the gap of frontend %d: %w", id, err)
 	}

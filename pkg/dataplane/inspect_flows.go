@@ -140,7 +140,7 @@ func (v *view) serviceAt(id flowID) string {
 func (v *view) flows() (map[flowID]bpf.OrchFlow, error) {
 	all := make(map[flowID]bpf.OrchFlow)
 	var err error
-	for _, group := range flowMapsIn(v.maps) {
+	for _, group := range allFlowMaps {
 		err = errors.Join(err,
 			each(v.maps[group.flows], func(k bpf.OrchFlowKey, f bpf.OrchFlow) { all[flowIDOf(k)] = f }),
 			each(v.maps[group.flows6], func(k bpf.OrchFlow6Key, f bpf.OrchFlow) { all[flowIDOf6(k)] = f }))
@@ -156,7 +156,7 @@ func (v *view) flows() (map[flowID]bpf.OrchFlow, error) {
 func (v *view) sessions() (map[bpf.OrchSession6Key]sessionRecord, error) {
 	all := make(map[bpf.OrchSession6Key]sessionRecord)
 	var err error
-	for _, group := range flowMapsIn(v.maps) {
+	for _, group := range allFlowMaps {
 		err = errors.Join(err,
 			each(v.maps[group.sessions], func(k bpf.OrchSessionKey, s bpf.OrchSession) {
 				all[bpf.OrchSession6Key{K: k}] = sessionRecord{sessionID(k, s), s}

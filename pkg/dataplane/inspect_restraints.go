@@ -8,8 +8,7 @@ import (
 // admitted is admitted of table.h.
 func (v *view) admitted(id uint32) uint32 {
 	var r bpf.OrchRestraint
-	m := v.maps[bpf.OrchMapRestraints] // tests also load the programs of earlier releases
-	if m == nil || m.Lookup(id, &r) != nil || idleTicks(v.clock.now, r.Until) > 0 || r.Addr != v.backends[id].Addr {
+	if v.maps[bpf.OrchMapRestraints].Lookup(id, &r) != nil || idleTicks(v.clock.now, r.Until) > 0 || r.Addr != v.backends[id].Addr {
 		return admitAll
 	}
 	return r.Admit

@@ -160,11 +160,11 @@ func (t *tracer) fromTask() error {
 		return t.drop("forged")
 	}
 	key, fe, ok := t.published(true)
-	nameServer := t.req.Addr.IsLinkLocalUnicast() && t.isLocal()
+	ownLinkLocal := t.req.Addr.IsLinkLocalUnicast() && t.isLocal()
 	switch {
-	case !ok && !nameServer && t.p.daddr != t.node.Underlay && task.Flags&bpf.OrchEndpointFlagsENDPOINT_OUTSIDE == 0:
+	case !ok && !ownLinkLocal && t.p.daddr != t.node.Underlay && task.Flags&bpf.OrchEndpointFlagsENDPOINT_OUTSIDE == 0:
 		return t.drop("internal")
-	case (!nameServer || t.req.Port != dnsPort) && t.outOfReach():
+	case (!ownLinkLocal || t.req.Port != dnsPort) && t.outOfReach():
 		return nil
 	case ok:
 		return t.balance(key, fe, "passed-no-backend", "no backend is available: the kernel refuses the connection")

@@ -50,7 +50,7 @@ func (d *Dataplane) Traffic() (map[netip.Addr]api.Traffic, error) {
 		}
 	}
 	var errs []error
-	for _, group := range slices.Backward(flowMapsIn(d.maps)) { // in this order, a flow that is promoted does not count twice
+	for _, group := range slices.Backward(allFlowMaps) { // in this order, a flow that is promoted does not count twice
 		errs = append(errs,
 			each(d.maps[group.flows], func(k bpf.OrchFlowKey, f bpf.OrchFlow) { count(k.Proto, f) }),
 			each(d.maps[group.flows6], func(k bpf.OrchFlow6Key, f bpf.OrchFlow) { count(k.K.Proto, f) }))

@@ -186,7 +186,7 @@ func (j judge) refuseSessions() (deleted int, done bool, err error) {
 		s.Flags |= bpf.OrchSeenSEEN_REFUSED
 		return true
 	}
-	for _, group := range flowMapsIn(j.maps) {
+	for _, group := range allFlowMaps {
 		err = errors.Join(err,
 			edit(j.maps[group.sessions], func(k bpf.OrchSessionKey, v *bpf.OrchSession) bool { return refuse(sessionID(k, *v), v) }),
 			edit(j.maps[group.sessions6], func(k bpf.OrchSession6Key, v *bpf.OrchSession6) bool { return refuse(sessionID6(k, *v), &v.S) }))

@@ -82,9 +82,7 @@ func (d *Dataplane) read() (*state, error) {
 	s.frontends, errs[5] = entries[bpf.OrchFrontend6Key, bpf.OrchFrontend](d.maps[bpf.OrchMapFrontends6])
 	s.backends, errs[6] = entries[uint32, bpf.OrchBackend](d.maps[bpf.OrchMapBackends])
 	s.rules, errs[7] = d.readRules()
-	if m := d.maps[bpf.OrchMapFloating]; m != nil { // tests also load the programs of earlier releases
-		s.floating, errs[8] = entries[bpf.OrchAddr6, uint32](m)
-	}
+	s.floating, errs[8] = entries[bpf.OrchAddr6, uint32](d.maps[bpf.OrchMapFloating])
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, err
 	}

@@ -9,7 +9,6 @@ import (
 	"slices"
 
 	"github.com/cilium/ebpf"
-	"github.com/cilium/ebpf/asm"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
@@ -21,8 +20,7 @@ import (
 // The kernel merges the packets of a stream inside VXLAN (GRO) only while a VXLAN device listens on
 // their port. The merge device exists for that. The programs take the cluster's packets before the
 // device does. Before Linux 7.3 they send long replies through it (bpf/unmark.h), and its filter drops
-// all other packets. A filter belongs to the device, and so it outlasts the pins, even if an older
-// version purges them.
+// all other packets. A filter belongs to the device, and so it outlasts the pins.
 //
 // The device has the default flags, so it shares its socket with other programs' VXLAN devices.
 const (
@@ -88,22 +86,10 @@ func createMergeDevice(port uint16) (*netlink.Vxlan, error) {
 	return dev, netlink.LinkAdd(dev)
 }
 
-// dropAll returns a program that drops every packet.
-func dropAll() *ebpf.ProgramSpec {
-	const shot = 2 // TC_ACT_SHOT of linux/pkt_cls.h
-	return &ebpf.ProgramSpec{
-		Name: "orch_drop", Type: ebpf.SchedCLS, License: "Dual BSD/GPL",
-		Instructions: asm.Instructions{asm.Mov.Imm(asm.R0, shot), asm.Return()},
-	}
-}
-
 // allowUnmarking gives the programs the secret with which they send replies through the merge device, or
 // takes it away. Without the device, another process could listen on the port. A secret outlasts restarts,
 // because packets on their way have it.
 func allowUnmarking(unmarking *ebpf.Map, allow bool) error {
-	if unmarking == nil {
-		return nil // tests also load releases, which lack the map
-	}
 	var perCPU []bpf.OrchUnmarking
 	if err := unmarking.Lookup(uint32(0), &perCPU); err != nil {
 		return fmt.Errorf("read unmarking: %w", err)

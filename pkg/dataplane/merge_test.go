@@ -46,7 +46,7 @@ func (n *node) wantRepaired(want ...string) {
 	}
 }
 
-// Without the device, as in earlier versions, nothing merges. It appears under open connections.
+// Without the device, nothing merges. It appears under open connections.
 func testMergeDeviceAppears(t *testing.T, c *cluster) {
 	c.apply(c.backends(2)...)
 	upload := stream{name: "upload", transfer: c.caller.upload, to: c.web[1].app(), at: c.web[1].space}

@@ -19,13 +19,6 @@ import (
 	"github.com/orch-dev/orch/pkg/dataplane"
 )
 
-// released loads the programs of the first release, 71dcfa0: its bpf/orch_bpfel.o. There, one
-// field of a flow has the client's acknowledgment number, the time of the SYN, or the task of
-// an outbound call.
-func released() (*ebpf.CollectionSpec, error) {
-	return ebpf.LoadCollectionSpec("testdata/released.o")
-}
-
 // The versions have different layouts, and the maps change their sizes. During upgrades and
 // downgrades no connection is lost: neither open ones, even to a draining backend, nor those
 // that are opened meanwhile.
@@ -45,7 +38,7 @@ func TestLayoutChange(t *testing.T) {
 				for _, n := range c.nodes {
 					n.must(n.dp.Close)
 					n.reopen(dataplane.Config{MaxFlows: 8192 << (round % 2), MaxSessions: 8192 << (round % 2)}, round%2 == 0)
-					n.mustHaveCarried(bpf.OrchMapSessions)
+					n.mustHaveCarried(bpf.OrchMapSessions, bpf.OrchMapEndpoints)
 					open.mustAnswer(fmt.Sprint(n.name, " runs another version, round ", round))
 					hangUp := c.keepTalking()
 					n.apply(c.plan(n, backends...))
@@ -108,7 +101,7 @@ func TestUnknownLayout(t *testing.T) {
 	n := c.nodes[0]
 	n.must(n.dp.Close)
 	restore := dataplane.UseSpec(func() (*ebpf.CollectionSpec, error) {
-		spec, err := released()
+		spec, err := dataplane.LoadOtherLayout()
 		if err == nil {
 			spec.Maps[bpf.OrchMapFlows].Key, spec.Maps[bpf.OrchMapFlows].Value = nil, nil
 		}
@@ -134,11 +127,11 @@ func TestUnknownLayout(t *testing.T) {
 	n.mustHaveOnePinEach()
 }
 
-// reopen is open with other sizes, and optionally with the programs of the first release.
+// reopen is open with other sizes, and optionally with other layouts.
 func (n *node) reopen(cfg dataplane.Config, other bool) {
 	n.t.Helper()
 	if other {
-		defer dataplane.UseSpec(released)()
+		defer dataplane.UseSpec(dataplane.LoadOtherLayout)()
 	}
 	cfg.PinDir, cfg.Uplink, cfg.Mode = n.pins, "eth0", n.mode
 	n.must(func() (err error) {

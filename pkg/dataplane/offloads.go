@@ -23,7 +23,7 @@ func harmfulOffloads(driver string, clearsMarks bool) (offloads []string) {
 	switch {
 	case driver == "veth":
 		// Servers of QUIC send several datagrams in one buffer (UDP_SEGMENT, udp(7)). A veth would
-		// pass it on whole, and a node of version 0.3 or older would drop it.
+		// pass it on whole, unlike a card, and leave the cutting to the other node.
 		offloads = append(offloads, "tx-udp-segmentation")
 	case driver == "virtio_net" && !clearsMarks:
 		// Since Linux 6.17 the driver hands tunnel marks to the hypervisor, which drops a merged

@@ -79,11 +79,7 @@ func (d *Dataplane) readOutcomes() ([]bpf.OrchOutcomes, error) {
 
 // clearOutcomes prepares the id of a deleted backend for the next one.
 func (d *Dataplane) clearOutcomes(id uint32) error {
-	m := d.maps[bpf.OrchMapOutcomes]
-	if m == nil { // tests also load the programs of earlier releases
-		return nil
-	}
-	if err := m.Put(id, bpf.OrchOutcomes{}); err != nil {
+	if err := d.maps[bpf.OrchMapOutcomes].Put(id, bpf.OrchOutcomes{}); err != nil {
 		return fmt.Errorf("clear outcomes: %w", err)
 	}
 	if int(id) < len(d.outcomes) {
@@ -94,11 +90,7 @@ func (d *Dataplane) clearOutcomes(id uint32) error {
 
 // clearServedPort prepares the id of a deleted frontend for the next one.
 func (d *Dataplane) clearServedPort(id uint32) error {
-	m := d.maps[bpf.OrchMapServedPorts]
-	if m == nil { // as in clearOutcomes
-		return nil
-	}
-	if err := m.Put(id, uint32(0)); err != nil {
+	if err := d.maps[bpf.OrchMapServedPorts].Put(id, uint32(0)); err != nil {
 		return fmt.Errorf("clear served_ports: %w", err)
 	}
 	return nil

@@ -33,7 +33,7 @@ func TestPatience(t *testing.T) {
 		{"closed by both", unix.IPPROTO_TCP, established | finClient | finBackend, 50 * time.Second, 90 * time.Second},
 		{"reset by the backend", unix.IPPROTO_TCP, established | rstBackend, 50 * time.Second, 90 * time.Second},
 		{"refused", unix.IPPROTO_TCP, rstBackend, 50 * time.Second, 90 * time.Second},
-		{"reset by the backend, as the first release notes it", unix.IPPROTO_TCP, established | finBackend | rstClient, 50 * time.Second, 90 * time.Second},
+		{"closed by the backend, and reset by the client", unix.IPPROTO_TCP, established | finBackend | rstClient, 50 * time.Second, 90 * time.Second},
 		{"reset by the client, if its number is right", unix.IPPROTO_TCP, established | rstClient, time.Hour, 2 * time.Hour},
 		{"UDP", unix.IPPROTO_UDP, 0, 5*time.Minute - 2*time.Second, 5 * time.Minute},
 		{"UDP that is answered", unix.IPPROTO_UDP, established, 5*time.Minute - 2*time.Second, 5 * time.Minute},

@@ -35,7 +35,7 @@ const (
 )
 
 // ProbeChecksum tests the checksum of a packet inside VXLAN that another node receives. to is the
-// node's address and VXLAN port. Nodes of version 0.1 do not answer these probes.
+// node's address and VXLAN port.
 func ProbeChecksum(ctx context.Context, uplink string, from netip.Addr, to netip.AddrPort) (api.Checksum, error) {
 	fail := func(err error) (api.Checksum, error) {
 		return api.ChecksumUnknown, fmt.Errorf("probe the checksums to %s: %w", to, err)

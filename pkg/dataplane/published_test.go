@@ -112,7 +112,7 @@ func TestDatagramsFromAPublishedNumber(t *testing.T) {
 		t.Run(string(mode), func(t *testing.T) {
 			c := newCluster(t, mode)
 			n := c.nodes[0]
-			links := netdev.New(netdev.Config{Uplink: "eth0", DNSAddr: netip.MustParseAddr("169.254.20.53"), Pool: pool, Pool6: pool6})
+			links := netdev.New(netdev.Config{Uplink: "eth0", Pool: pool, Pool6: pool6})
 			n.must(func() error { return links.Setup() })
 			server := &task{space: c.client, name: "server"}
 			server.serve(9000)
@@ -150,7 +150,7 @@ func TestDatagramsFromAPublishedNumber(t *testing.T) {
 func TestPeersOfAGoneTask(t *testing.T) {
 	c := newCluster(t, dataplane.ModeTC)
 	n, gone, next := c.nodes[0], c.web[0], c.caller
-	links := netdev.New(netdev.Config{Uplink: "eth0", DNSAddr: netip.MustParseAddr("169.254.20.53"), Pool: pool, Pool6: pool6})
+	links := netdev.New(netdev.Config{Uplink: "eth0", Pool: pool, Pool6: pool6})
 	n.must(func() error { return links.Setup() })
 	for addr, own := range map[netip.Addr]netip.Addr{clientAddr: n.addr, outer6(clientAddr): outer6(n.addr)} {
 		c.apply(c.backends(2)...)
@@ -196,7 +196,7 @@ func (s *space) datagramsFrom(from, to netip.AddrPort) (c net.Conn) {
 func TestCallOutsideWithoutDefaultRoute(t *testing.T) {
 	c := newCluster(t, dataplane.ModeTC)
 	n := c.nodes[0]
-	links := netdev.New(netdev.Config{Uplink: "eth0", DNSAddr: netip.MustParseAddr("169.254.20.53"), Pool: pool})
+	links := netdev.New(netdev.Config{Uplink: "eth0", Pool: pool})
 	n.must(func() error { return links.Setup() })
 	c.apply(c.backends(1)...)
 	c.caller.asks(n.published(), "web1", c.caller.addr)

@@ -9,14 +9,10 @@ import (
 	releases "github.com/orch-dev/orch/tests/released"
 )
 
-func TestTakeOverFrom03(t *testing.T)          { takeOverFrom(t, releases.Version03) }
-func TestTakeOverFrom04(t *testing.T)          { takeOverFrom(t, releases.Version04) }
-func TestTakeOverFromLastRelease(t *testing.T) { takeOverFrom(t, releases.Last) }
-
-// takeOverFrom lets this version take over from bpf/orch_bpfel.o of a release, one node after the other.
+// This version takes over from bpf/orch_bpfel.o of the last release, one node after the other.
 // Then the nodes go back. No connection is lost, and no entry of a map.
-func takeOverFrom(t *testing.T, commit string) {
-	object := "testdata/released-" + commit + ".o"
+func TestTakeOverFromLastRelease(t *testing.T) {
+	object := "testdata/released-" + releases.Last + ".o"
 	openReleased := func(n *node) {
 		defer dataplane.UseSpec(func() (*ebpf.CollectionSpec, error) { return ebpf.LoadCollectionSpec(object) })()
 		n.open()

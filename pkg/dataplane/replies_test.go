@@ -114,7 +114,7 @@ func TestCountersOfHighIDs(t *testing.T) {
 	newCluster(t, dataplane.ModeTC).run([]clusterTest{{"replies", testReplies}, {"handshakes and pairs", testHandshakesAndPairs}})
 }
 
-// The last release has UDP in the maps of TCP. After the upgrade, a task still reaches its silent clients.
+// After an upgrade from the last release, a task still reaches its silent clients.
 func TestDatagramsSurviveTheUpgrade(t *testing.T) {
 	const port = 86
 	c := newCluster(t, dataplane.ModeTC)

@@ -243,9 +243,6 @@ func putLists(trie *ebpf.Map, have, want lists) error {
 // readRules reads the rules from the maps.
 func (d *Dataplane) readRules() (ruleState, error) {
 	s := newRuleState()
-	if d.maps[bpf.OrchMapRules] == nil { // tests also load the programs of earlier releases
-		return s, nil
-	}
 	var key bpf.OrchRuleKey
 	var rule bpf.OrchRule
 	all := d.maps[bpf.OrchMapRules].Iterate()

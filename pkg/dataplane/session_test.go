@@ -79,7 +79,7 @@ func TestTaskSpeaksAfterAReset(t *testing.T) {
 	const byClient, byBackend = bpf.OrchSeenSEEN_RST_CLIENT, bpf.OrchSeenSEEN_RST_BACKEND
 	for flags, want := range map[bpf.OrchSeen]netip.Addr{
 		byClient: a, byBackend: task, byClient | byBackend: task,
-		byClient | bpf.OrchSeenSEEN_FIN_BACKEND: task, // also how the first release records the backend's reset
+		byClient | bpf.OrchSeenSEEN_FIN_BACKEND: task,
 	} {
 		flags |= bpf.OrchSeenSEEN_ESTABLISHED
 		s := bpf.OrchSession{Client: be32(client), ClientPort: be16(51000), Dest: be32(a), DestPort: be16(8080),

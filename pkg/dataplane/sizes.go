@@ -54,7 +54,7 @@ func countListed(list string) (count uint32) {
 	return count
 }
 
-// setSizes sets the sizes of the maps. Tests also load the programs of earlier releases, which have fewer maps.
+// setSizes sets the sizes of the maps.
 func setSizes(spec *ebpf.CollectionSpec, cfg Config, cpus cpus) {
 	sizes := map[string]uint32{
 		bpf.OrchMapEndpoints:         cfg.MaxEndpoints,
@@ -99,12 +99,10 @@ func setSizes(spec *ebpf.CollectionSpec, cfg Config, cpus cpus) {
 	// entry until the reply.
 	sizes[bpf.OrchMapUdpBriefFlows] /= 2
 	sizes[bpf.OrchMapUdpBriefFlows6] /= 2
-	if spec.Maps[bpf.OrchMapMoreBackendStats] != nil {
-		low := min(lowIDs, lowCounters/cpus.possible)
-		sizes[bpf.OrchMapBackendStats], sizes[bpf.OrchMapReplyStats] = min(cfg.MaxBackends, low), low/backendShare
-		sizes[bpf.OrchMapFrontendStats] = min(cfg.MaxFrontends, low/backendShare)
-		sizes[bpf.OrchMapHandshakes] = sizes[bpf.OrchMapFrontendStats]
-	}
+	low := min(lowIDs, lowCounters/cpus.possible)
+	sizes[bpf.OrchMapBackendStats], sizes[bpf.OrchMapReplyStats] = min(cfg.MaxBackends, low), low/backendShare
+	sizes[bpf.OrchMapFrontendStats] = min(cfg.MaxFrontends, low/backendShare)
+	sizes[bpf.OrchMapHandshakes] = sizes[bpf.OrchMapFrontendStats]
 	for name, m := range spec.Maps {
 		if size, ok := sizes[name]; ok {
 			m.MaxEntries = max(1, size)

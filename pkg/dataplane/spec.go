@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/bpf"
-	"github.com/orch-dev/orch/pkg/api"
 )
 
 // loadSpec reads the programs and maps of this build. Tests replace it.
@@ -32,29 +31,23 @@ func prepareSpec(cfg Config, uplink int) (*ebpf.CollectionSpec, error) {
 		return nil, err
 	}
 	setSizes(spec, cfg, cpus)
-	if spec.Programs[bpf.OrchProgFromMerge] == nil { // tests also load releases, whose merge device drops all
-		spec.Programs[bpf.OrchProgFromMerge] = dropAll()
-	}
 	if xdpFrags() {
 		spec.Programs[bpf.OrchProgUplinkXdp].Flags |= unix.BPF_F_XDP_HAS_FRAGS
 	}
 	if features.HaveProgramHelper(ebpf.SchedCLS, asm.FnKtimeGetCoarseNs) != nil {
 		useFineClock(spec)
 	}
-	constants := map[string]any{bpf.OrchVarUplinkIfindex: uint32(uplink), bpf.OrchVarTicksUdpIdle: ticksOf(cfg.UDPIdle)}
-	// Set the other constants only if they differ from the default: tests also load the programs of
-	// the first release, which lack some of these constants.
-	if sessions := spec.Maps[bpf.OrchMapUdpSessions]; sessions != nil {
-		constants[bpf.OrchVarUdpAllowance] = sessions.MaxEntries / taskShare / max(1, ticksOf(cfg.UDPIdle))
-	}
-	if cfg.Port != api.OverlayPort {
-		constants[bpf.OrchVarOverlayPort] = be16(cfg.Port)
+	constants := map[string]any{
+		bpf.OrchVarUplinkIfindex: uint32(uplink),
+		bpf.OrchVarOverlayPort:   be16(cfg.Port),
+		bpf.OrchVarTicksUdpIdle:  ticksOf(cfg.UDPIdle),
+		bpf.OrchVarUdpAllowance:  spec.Maps[bpf.OrchMapUdpSessions].MaxEntries / taskShare / max(1, ticksOf(cfg.UDPIdle)),
 	}
 	// Linux 5.12 lifted the limit, and also added this helper.
 	if features.HaveProgramHelper(ebpf.SchedCLS, asm.FnCheckMtu) != nil {
 		constants[bpf.OrchVarPeerKeepsMtu] = true
 	}
-	if spec.Variables[bpf.OrchVarKeepsMarks] != nil && !clearsMarks() {
+	if !clearsMarks() {
 		constants[bpf.OrchVarKeepsMarks] = true
 	}
 	if dev, err := netlink.LinkByIndex(uplink); err == nil && dev.Type() == "bridge" {

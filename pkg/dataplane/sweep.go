@@ -110,11 +110,9 @@ func (d *Dataplane) passes() ([]pass, error) {
 	if guarded {
 		passes = append(passes, rules.refuseSessions)
 	}
-	if resolved := d.maps[bpf.OrchMapResolved]; resolved != nil { // tests also load the programs of earlier releases
-		passes = append(passes, passOver(resolved, func(_ bpf.OrchResolvedKey, v bpf.OrchResolved) bool {
-			return idleTicks(now.now, v.Seen) > ticksOf(resolvedLife)
-		}))
-	}
+	passes = append(passes, passOver(d.maps[bpf.OrchMapResolved], func(_ bpf.OrchResolvedKey, v bpf.OrchResolved) bool {
+		return idleTicks(now.now, v.Seen) > ticksOf(resolvedLife)
+	}))
 	if len(s.endpoints) == 0 {
 		// While there are tasks, new fragments replace old ones.
 		passes = append(passes,
@@ -139,7 +137,7 @@ func (d *Dataplane) passesWithoutPlan(now clock) []pass {
 
 // flowPasses returns a pass over each map of flows or sessions. The functions say which entries have ended.
 func (d *Dataplane) flowPasses(flow func(flowID, bpf.OrchFlow) bool, session func(bpf.OrchSessionKey, bpf.OrchSession) bool) (passes []pass) {
-	for _, group := range flowMapsIn(d.maps) {
+	for _, group := range allFlowMaps {
 		passes = append(passes,
 			countingPass(d, group.flows, func(k bpf.OrchFlowKey, f bpf.OrchFlow) bool { return flow(flowIDOf(k), f) }),
 			countingPass(d, group.flows6, func(k bpf.OrchFlow6Key, f bpf.OrchFlow) bool { return flow(flowIDOf6(k), f) }),

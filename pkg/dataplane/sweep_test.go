@@ -60,7 +60,7 @@ func testRunDeletesIdleEntries(t *testing.T) {
 		f := bpf.OrchFlow{Backend: backend, Addr: be32(task), Seen: seen}
 		sk := bpf.OrchSessionKey{Client: be32(client), Backend: be32(task), ClientPort: be16(port), BackendPort: be16(80), Proto: unix.IPPROTO_UDP}
 		s := bpf.OrchSession{Client: be32(client), ClientPort: be16(port), Dest: be32(a), DestPort: be16(8080), Via: be32(a), Seen: seen}
-		for _, group := range flowMapsIn(d.maps) {
+		for _, group := range allFlowMaps {
 			put(group.flows, fk, f)
 			put(group.flows6, bpf.OrchFlow6Key{K: fk}, f)
 			put(group.sessions, sk, s)

@@ -58,7 +58,7 @@ func testOverlayPortIsPublished(_ *testing.T, c *cluster) {
 	c.downloadWithoutTunnelOffload().wantLarge()
 }
 
-// The merge device of an earlier version drops all packets. This version replaces its filter.
+// A daemon replaces the filter that it finds on the merge device, because that may be of another version.
 func testUnmarkingAfterRestart(_ *testing.T, c *cluster) {
 	entry := c.nodes[0]
 	entry.must(entry.dp.Close)

@@ -18,7 +18,7 @@ const cardsVariable = "ORCH_TEST_CARDS"
 
 // Virtual machines are joined by virtio cards, which pass on large packets and packets without
 // checksums. Both modes work there, and auto uses TC. A node that ran XDP changes to TC without
-// losing a connection: earlier versions chose XDP.
+// losing a connection.
 func TestVirtio(t *testing.T) {
 	if os.Getenv(cardsVariable) == "" {
 		t.Skip("needs a machine of tests/kernels")
