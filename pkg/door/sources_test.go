@@ -11,7 +11,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/door/wire"
 )
 
 type listed = map[api.ListName][]netip.Prefix
@@ -190,21 +189,6 @@ func TestWhatViaLeavesOpen(t *testing.T) {
 	} {
 		if got, _ := get(t, f.client(), url); got != want {
 			t.Errorf("%s: status %d, want %d", url, got, want)
-		}
-	}
-}
-
-// An older front door gets only what it knows, and must refuse all clients of a route with newer rules.
-func TestPlanForAnOlderFrontDoor(t *testing.T) {
-	web := task(t, "web", named("web"))
-	f, plan := start(t, web), planFor(web)
-	plan.Routes[0].Via, plan.Lists, plan.TrustedLists = "list:cdn", listed{"cdn": loopback}, []api.ListName{"cdn"}
-	change := wire.Diff(&api.DoorPlan{}, plan)
-	change = change.WithoutLists(plan)
-	f.apply(change.Apply(&api.DoorPlan{}))
-	for _, client := range []string{"", "192.0.2.1", "::ffff:192.0.2.1", "::ffff:0:0", "2001:db8::1"} {
-		if got := f.statusFor(f.client(), client); got != http.StatusForbidden {
-			t.Errorf("the client %q gets the status %d", client, got)
 		}
 	}
 }

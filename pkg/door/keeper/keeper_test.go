@@ -101,7 +101,7 @@ func TestKeeper(t *testing.T) {
 
 	// A front door gets its secrets first.
 	first := apply(planOf(1, "blog", "shop"), long)
-	a := connect(t, path, wire.FromDoor{Task: "a"})
+	a := connect(t, path, wire.FromDoor{Task: "a", Lists: true})
 	k.SetSecrets(&api.DoorSecrets{Users: map[string][]byte{"staff": []byte("x"), "old": []byte("x")}})
 	if m := a.hear(); m.Secrets == nil || len(m.Secrets.Users) != 2 {
 		t.Fatalf("got %+v, want the secrets", m)
@@ -147,7 +147,7 @@ func TestKeeper(t *testing.T) {
 	}
 	k = open()
 	again := apply(planOf(6, "blog"), long)
-	a = connect(t, path, wire.FromDoor{Task: "a", Serves: true})
+	a = connect(t, path, wire.FromDoor{Task: "a", Serves: true, Lists: true})
 	a.follow()
 	if err := <-again; err != nil {
 		t.Error(err)

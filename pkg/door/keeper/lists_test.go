@@ -2,10 +2,12 @@ package keeper
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"net/netip"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
@@ -14,15 +16,21 @@ import (
 	"github.com/orch-dev/orch/pkg/door/wire"
 )
 
-// Two front doors of different versions follow one daemon, as they do after an upgrade.
-func TestListsForOldAndNewFrontDoors(t *testing.T) {
+// listen opens a keeper until the test ends, and returns the path of its socket.
+func listen(t *testing.T) (*Keeper, string) {
+	t.Helper()
 	path := filepath.Join(t.TempDir(), "http", "shared", "door.sock")
 	k, err := Listen(path, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { k.Close() })
-	current, old := connect(t, path, wire.FromDoor{Task: "new", Serves: true, Lists: true}), connect(t, path, wire.FromDoor{Task: "old", Serves: true})
+	return k, path
+}
+
+func TestOnlyChangedListsAreSent(t *testing.T) {
+	k, path := listen(t)
+	door := connect(t, path, wire.FromDoor{Task: "a", Serves: true, Lists: true})
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	ranges := func(text api.Sources) []netip.Prefix { return text.Ranges() }
@@ -36,20 +44,36 @@ func TestListsForOldAndNewFrontDoors(t *testing.T) {
 		{map[api.ListName][]netip.Prefix{"cdn": ranges("203.0.113.0/24"), "office": office}, []api.ListName{"cdn"}},
 		{map[api.ListName][]netip.Prefix{"office": office}, []api.ListName{"cdn"}},
 	} {
-		plan, older := planOf(api.Index(i), "allow", "open", "via"), planOf(api.Index(i), "allow", "open", "via")
+		plan := planOf(api.Index(i), "allow", "open", "via")
 		plan.Lists, plan.TrustedLists = step.lists, []api.ListName{"cdn"}
 		plan.Routes[0].Allow, plan.Routes[0].AllowLists, plan.Routes[2].Via = cdn, []api.ListName{"office"}, "list:cdn"
-		nobody := []netip.Prefix{netip.MustParsePrefix("::ffff:0:0/96")}
-		older.TrustedProxies, older.Routes[0].Allow, older.Routes[2].Allow = step.lists["cdn"], nobody, nobody
-		plan.Services[0].Updating, older.Services[0].Updating = i > 0, i > 0
-		_ = k.Apply(ended, plan, nil) // the front doors read afterwards
+		plan.Services[0].Updating = i > 0
+		_ = k.Apply(ended, plan, nil) // the front door reads afterwards
 
-		change := current.hear().Plan
-		current.plan = change.Apply(current.plan)
-		old.follow()
-		got, want := []any{current.plan, old.plan, api.SortedKeys(change.Lists), len(change.Plan.Lists)}, []any{plan, older, step.sent, 0}
+		change := door.hear().Plan
+		door.plan = change.Apply(door.plan)
+		got, want := []any{door.plan, api.SortedKeys(change.Lists), len(change.Plan.Lists)}, []any{plan, step.sent, 0}
 		if diff := cmp.Diff(want, got, cmpopts.EquateComparable(netip.Addr{}, netip.Prefix{}), cmpopts.EquateEmpty()); diff != "" {
-			t.Errorf("step %d: both plans and the lists that were sent (-want +got):\n%s", i, diff)
+			t.Errorf("step %d: the plan and the lists that were sent (-want +got):\n%s", i, diff)
 		}
+	}
+}
+
+// A front door that would ignore via gets no plan. It delays neither the node nor its successor.
+func TestFrontDoorWithoutLists(t *testing.T) {
+	k, path := listen(t)
+	old := connect(t, path, wire.FromDoor{Task: "old", Serves: true})
+	successor := connect(t, path, wire.FromDoor{Task: "new", Serves: true, Lists: true})
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	applied := make(chan error)
+	go func() { applied <- k.Apply(ctx, planOf(1, "blog"), []api.TaskID{"old", "new"}) }()
+	successor.follow()
+	if err := <-applied; err != nil {
+		t.Errorf("Apply: %v", err)
+	}
+	k.Close()
+	if heard, err := io.ReadAll(old.conn); len(heard) > 0 || err != nil {
+		t.Errorf("the old front door has heard %q, %v", heard, err)
 	}
 }

@@ -39,7 +39,7 @@ type FromDoor struct {
 	Task api.TaskID `json:"task,omitempty"`
 	// Serves: it has secrets and a plan already, from an earlier connection.
 	Serves bool `json:"serves,omitempty"`
-	// Lists: it knows named lists, and HTTPRoute.Via. See Change.WithoutLists.
+	// Lists: it knows named lists, and HTTPRoute.Via. Without it, a front door gets no plan: it would open the routes with via.
 	Lists   bool           `json:"lists,omitempty"`
 	Applied uint64         `json:"applied,omitempty"` // number of the last change in force
 	Stats   *api.DoorStats `json:"stats,omitempty"`
