@@ -45,19 +45,13 @@ func (m *machine) warns(want ...string) {
 	}
 }
 
-// planNames puts the rule of version 0.4 in place, and checks the plan of an upgrade. The next start removes the rule.
-func (m *machine) planNames(want ...string) {
+// startAfterOldRule puts the rule that version 0.4 has left in place. The daemon's start must remove it.
+func (m *machine) startAfterOldRule() {
 	m.Helper()
 	m.shell(m.node, "iptables -I DOCKER-USER -s 10.128.0.0/10 -i orc+ -m comment --comment orch -j ACCEPT")
-	rules, _ := m.read()
-	if diff := cmp.Diff(want, rules.Overridden()); diff != "" {
-		m.Errorf("rules that begin to apply (-want +got):\n%s", diff)
-	}
 	m.must(m.call(lan))
 	m.startDaemon()
 }
-
-const refusedLAN = " -d 192.0.2.2/32 -j REJECT --reject-with icmp-port-unreachable"
 
 func TestEngine(t *testing.T) {
 	m := newMachine(t)
@@ -67,9 +61,8 @@ func TestEngine(t *testing.T) {
 	m.must(m.engine.Init(t.Context(), netip.MustParseAddr("192.0.2.1")))
 	m.expect("without rules", true)
 	m.warns()
-	m.planNames()
 	m.admin("iptables -I DOCKER-USER -d 192.0.2.2 -j REJECT")
-	m.planNames("iptables -A DOCKER-USER" + refusedLAN)
+	m.startAfterOldRule()
 	m.expect("after the daemon's restart", false)
 	m.admin("iptables -I DOCKER-USER -i up0 ! -s 203.0.113.0/24 -j DROP")
 	m.expect("with a rule against clients", false)
@@ -87,10 +80,9 @@ func TestUFW(t *testing.T) {
 	m.startDaemon()
 	m.expect("with the default rules", true)
 	m.warns("db[]")
-	m.planNames()
 	m.admin("ufw allow from 203.0.113.0/24 to any port 5432; ufw limit 443/tcp; ufw insert 1 deny from 198.51.100.66; ufw route reject to 192.0.2.2")
 	m.warns("db[203.0.113.0/24]", "ban[198.51.100.66/32]")
-	m.planNames("iptables -A ufw-user-forward" + refusedLAN)
+	m.startAfterOldRule()
 	m.expect("with a rule for routed packets", false)
 
 	// The rules of ufw-docker, in short.

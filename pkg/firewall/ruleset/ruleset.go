@@ -5,7 +5,6 @@
 //	iptables.go  reads iptables-save; nft.go reads the JSON of nft
 //	walk.go      follows all clients of one port through a chain
 //	bypass.go    the rules that seem to guard published ports; bans.go, those against some clients
-//	outbound.go  the rules that version 0.4 kept from the tasks' packets
 //	addresses.go sets of addresses
 package ruleset
 
