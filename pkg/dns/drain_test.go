@@ -38,11 +38,7 @@ func (c patientConn) SetReadDeadline(at time.Time) error {
 func TestDrain(t *testing.T) {
 	for network, names := range map[string][]string{"udp": {"example.com."}, "tcp": {"example.com.", "web."}} {
 		t.Run(network, func(t *testing.T) {
-			addr := freePort(t, node)
-			sockets, err := dns.Listen(addr)
-			if err != nil {
-				t.Fatal(err)
-			}
+			sockets, addr := listen(t, webTask)
 			drain, draining := make(chan struct{}), make(chan struct{})
 			sockets.Streams = watchedListener{sockets.Streams, sync.OnceFunc(func() { close(draining) })}
 			server := dns.New(dns.Config{Log: slog.New(slog.DiscardHandler), Upstreams: func() ([]string, error) {
@@ -54,7 +50,7 @@ func TestDrain(t *testing.T) {
 			ended := make(chan error, 1)
 			go func() { ended <- server.Serve(t.Context(), sockets, drain) }()
 
-			client := clientAt(network, webTask)
+			client := &mdns.Client{Net: network, Timeout: time.Minute}
 			conn, err := client.Dial(addr)
 			if err != nil {
 				t.Fatal(err)

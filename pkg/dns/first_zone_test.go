@@ -14,6 +14,7 @@ import (
 func TestQueriesWaitForTheFirstZone(t *testing.T) {
 	task, door := netip.MustParseAddr("10.128.0.11"), netip.MustParseAddr("192.0.2.1")
 	zone := api.Zone{Clients: map[netip.Addr]api.NameClient{task: {}}, Routes: map[string]bool{"web.internal": true}, Door: door}
+	zone.Tasks = map[api.TaskID]netip.Addr{"web": task}
 	for _, tt := range []struct {
 		zoneAfter, replyAfter time.Duration
 		code, records         int
@@ -24,7 +25,7 @@ func TestQueriesWaitForTheFirstZone(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			server, began := New(Config{}), time.Now()
 			time.AfterFunc(tt.zoneAfter, func() { server.Set(zone) })
-			reply := server.answer(t.Context(), client{addr: task}, new(dns.Msg).SetQuestion("web.internal.", dns.TypeA))
+			reply := server.answer(t.Context(), client{task: "web"}, new(dns.Msg).SetQuestion("web.internal.", dns.TypeA))
 			if took := time.Since(began); took != tt.replyAfter || reply.Rcode != tt.code || len(reply.Answer) != tt.records {
 				t.Errorf("want %+v, got after %v:\n%v", tt, took, reply)
 			}

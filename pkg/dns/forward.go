@@ -7,7 +7,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -37,9 +36,9 @@ func (s *Server) forward(ctx context.Context, from client, query *dns.Msg) (*dns
 	errs := []error{errors.New("no upstream has answered")}
 	upstreams := from.names.Upstreams
 	if len(upstreams) == 0 {
-		all, err := s.Upstreams()
+		var err error
+		upstreams, err = s.Upstreams()
 		errs = append(errs, err)
-		upstreams = slices.DeleteFunc(slices.Clone(all), func(u string) bool { return u == s.Listen }) // never to itself
 	}
 	for i, upstream := range upstreams {
 		reply, err := s.ask(ctx, from, s.originOf(from, upstream, i == 0), upstream, query)

@@ -32,6 +32,7 @@ func FuzzQuery(f *testing.F) {
 	server := New(Config{Log: slog.New(slog.DiscardHandler), Upstreams: func() ([]string, error) { return nil, nil }})
 	server.Set(api.Zone{
 		Pool:    netip.MustParsePrefix("10.128.0.0/10"),
+		Tasks:   map[api.TaskID]netip.Addr{"web": task},
 		Clients: map[netip.Addr]api.NameClient{task: {Networks: []uint32{1}}},
 		Names:   map[uint32]map[string][]*api.Named{1: {"web": {{Addrs: []netip.Addr{netip.MustParseAddr("10.128.0.1")}}}}},
 	})
@@ -55,7 +56,7 @@ func FuzzQuery(f *testing.F) {
 		if udp {
 			w.from = &net.UDPAddr{IP: task.AsSlice()}
 		}
-		server.serve(context.Background(), client{addr: task}, w, query)
+		server.serve(context.Background(), client{task: "web"}, w, query)
 		if w.got == nil {
 			t.Fatal("no reply")
 		}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"time"
 
 	"github.com/miekg/dns"
@@ -18,41 +17,12 @@ import (
 type Sockets struct {
 	Packets net.PacketConn
 	Streams net.Listener
-	// Task is the sender of all queries, and NetNS the path of its network namespace. Both are empty for the
-	// node's sockets, where the source address identifies the client.
+	// Task is the sender of all queries, and NetNS the path of its network namespace.
 	Task  api.TaskID
 	NetNS string
 }
 
-// Listen opens the node's sockets at ADDRESS:PORT.
-func Listen(addr string) (Sockets, error) {
-	packets, err := net.ListenPacket("udp", addr)
-	if err != nil {
-		return Sockets{}, fmt.Errorf("serve DNS: %w", err)
-	}
-	streams, err := net.Listen("tcp", addr)
-	if err != nil {
-		return Sockets{}, fmt.Errorf("serve DNS: %w", errors.Join(err, packets.Close()))
-	}
-	return Sockets{Packets: packets, Streams: streams}, nil
-}
-
 func (k Sockets) Close() error { return errors.Join(k.Packets.Close(), k.Streams.Close()) }
-
-// client returns the sender of a query with this source address.
-func (k Sockets) client(from netip.Addr) client {
-	if k.Task != "" {
-		return client{task: k.Task, netns: k.NetNS}
-	}
-	return client{addr: from, node: from == addrOf(k.Packets.LocalAddr())}
-}
-
-func addrOf(addr net.Addr) netip.Addr {
-	if a, ok := addr.(interface{ AddrPort() netip.AddrPort }); ok {
-		return a.AddrPort().Addr().Unmap()
-	}
-	return netip.Addr{}
-}
 
 // Serve answers queries at the sockets until ctx ends, and closes the sockets.
 //
@@ -64,7 +34,7 @@ func (s *Server) Serve(ctx context.Context, k Sockets, drain <-chan struct{}) er
 	accepting, stopAccepting := context.WithCancel(ctx)
 	defer stopAccepting()
 	handler := dns.HandlerFunc(func(w dns.ResponseWriter, query *dns.Msg) {
-		s.serve(ctx, k.client(addrOf(w.RemoteAddr())), w, query)
+		s.serve(ctx, client{task: k.Task, netns: k.NetNS}, w, query)
 	})
 	udp := &dns.Server{PacketConn: k.Packets, Handler: handler, ReadTimeout: time.Hour} // each timeout only wakes the server up
 	tcp := &dns.Server{Listener: k.Streams, Handler: handler}

@@ -99,5 +99,5 @@ func sourceFor(server netip.AddrPort) netip.Addr {
 		return netip.Addr{}
 	}
 	defer conn.Close()
-	return addrOf(conn.LocalAddr())
+	return conn.LocalAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()
 }

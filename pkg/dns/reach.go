@@ -155,3 +155,13 @@ func (s *Server) note(lookup api.SeenCall, allowed bool, addrs []netip.Addr) {
 		s.Log.Error("a task cannot call an address of a name that its reach lists", "err", err)
 	}
 }
+
+// taskAt returns the task on this node that has an address.
+func taskAt(z *api.Zone, addr netip.Addr) api.TaskID {
+	for task, at := range z.Tasks {
+		if at == addr {
+			return task
+		}
+	}
+	return ""
+}

@@ -42,7 +42,7 @@ func TestReach(t *testing.T) {
 	<-started
 	defer upstream.Shutdown()
 
-	zone, addr := blogZone(), freePort(t, node)
+	zone := blogZone()
 	change(zone, webTask, func(c *api.NameClient) {
 		c.Search, c.Reach = []string{"lan"}, &api.PlanReach{
 			Names:  []api.Target{{Host: "*.example.com"}, {Host: "nas.lan"}},
@@ -50,7 +50,7 @@ func TestReach(t *testing.T) {
 		}
 	})
 	change(zone, apiTask, func(c *api.NameClient) { c.Reach = &api.PlanReach{Learn: true} })
-	serve(t, dns.Config{Listen: addr, Upstreams: servers(packets.LocalAddr().String()), NoteLookup: func(c api.SeenCall, addrs []netip.Addr) error {
+	_, at := serve(t, dns.Config{Upstreams: servers(packets.LocalAddr().String()), NoteLookup: func(c api.SeenCall, addrs []netip.Addr) error {
 		if c.Name == "" {
 			c.Name = c.To.String()
 		}
@@ -74,7 +74,7 @@ func TestReach(t *testing.T) {
 		{apiTask, "example.org.", mdns.TypeA, []string{"forwarded example.org.", "noted example.org [192.0.2.1] ", "NOERROR"}},
 		{apiTask, "api.", mdns.TypeA, []string{"noted 10.128.0.3 [] ", "NOERROR"}},
 	} {
-		tell("%s", resultOf(query(t, "udp", addr, test.from, test.name, test.qtype)).Code)
+		tell("%s", resultOf(query(t, "udp", at, test.from, test.name, test.qtype)).Code)
 		mu.Lock()
 		if diff := cmp.Diff(test.want, events); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", test.name, diff)
@@ -93,7 +93,7 @@ func TestReachAndNamesOfOtherStacks(t *testing.T) {
 		}
 		w.WriteMsg(reply)
 	})
-	zone, addr := blogZone(), freePort(t, node)
+	zone := blogZone()
 	host := func(stack, addr string) *api.Named { return &api.Named{Stack: stack, Addrs: addrs(addr)} }
 	zone.Hosts[1] = map[string][]*api.Named{
 		"api.example.com": {host("shop", "10.128.0.30")}, "mail.shop.test": {host("shop", "10.128.0.30")}, "other.test": {host("shop", "10.128.0.30")},
@@ -108,7 +108,7 @@ func TestReachAndNamesOfOtherStacks(t *testing.T) {
 		}
 	})
 	noted := make(chan string, 10)
-	serve(t, dns.Config{Listen: addr, Upstreams: servers(public), NoteLookup: func(c api.SeenCall, addrs []netip.Addr) error {
+	_, at := serve(t, dns.Config{Upstreams: servers(public), NoteLookup: func(c api.SeenCall, addrs []netip.Addr) error {
 		if c.Name == "" {
 			c.Name = c.To.String()
 		}
@@ -125,7 +125,7 @@ func TestReachAndNamesOfOtherStacks(t *testing.T) {
 		"tasks.web.":        {"{NOERROR [10.128.0.11]}", "noted 10.128.0.11 [] "},
 		"wiki.":             {"{NOERROR [192.0.2.30]}", "noted wiki [192.0.2.30] "},
 	} {
-		got := []string{show(resultOf(query(t, "udp", addr, webTask, name, mdns.TypeA)))}
+		got := []string{show(resultOf(query(t, "udp", at, webTask, name, mdns.TypeA)))}
 		for len(noted) > 0 {
 			got = append(got, <-noted)
 		}
@@ -142,14 +142,14 @@ func TestReachWithInternet(t *testing.T) {
 		reply.Answer = []mdns.RR{record(t, q.Question[0].Name+" 60 A 192.0.2.1")}
 		w.WriteMsg(reply)
 	})
-	zone, addr := blogZone(), freePort(t, node)
+	zone := blogZone()
 	zone.Hosts[1] = map[string][]*api.Named{"api.example.com": {{Stack: "shop", Addrs: addrs("10.128.0.30")}}}
 	change(zone, webTask, func(c *api.NameClient) { c.Stack, c.Reach = "blog", &api.PlanReach{Internet: []api.PortRange{{}}} })
-	serve(t, dns.Config{Listen: addr, Upstreams: servers(public), NoteLookup: func(api.SeenCall, []netip.Addr) error { return nil }}, zone)
+	_, at := serve(t, dns.Config{Upstreams: servers(public), NoteLookup: func(api.SeenCall, []netip.Addr) error { return nil }}, zone)
 	for name, want := range map[string]string{
 		"example.org.": "{NOERROR [192.0.2.1]}", "api.example.com.": "{NOERROR [192.0.2.1]}", "shop_web.": "{NXDOMAIN []}",
 	} {
-		if got := show(resultOf(query(t, "udp", addr, webTask, name, mdns.TypeA))); got != want {
+		if got := show(resultOf(query(t, "udp", at, webTask, name, mdns.TypeA))); got != want {
 			t.Errorf("%s: %s, want %s", name, got, want)
 		}
 	}
@@ -168,7 +168,7 @@ func TestLookUpAgain(t *testing.T) {
 	zone := blogZone()
 	zone.Routes, zone.Door = map[string]bool{"wiki": true}, netip.MustParseAddr("192.0.2.30")
 	change(zone, webTask, func(c *api.NameClient) { c.Reach = &api.PlanReach{Names: []api.Target{{Host: "*"}}} })
-	server := serve(t, dns.Config{Listen: freePort(t, node), Upstreams: servers(public), NoteLookup: func(c api.SeenCall, _ []netip.Addr) error {
+	server, _ := serve(t, dns.Config{Upstreams: servers(public), NoteLookup: func(c api.SeenCall, _ []netip.Addr) error {
 		t.Errorf("%s is noted", c.Name)
 		return nil
 	}}, zone)

@@ -14,7 +14,7 @@ func TestReverse(t *testing.T) {
 		reply.Answer = append(reply.Answer, record(t, q.Question[0].Name+" 300 IN PTR outside.example."))
 		_ = w.WriteMsg(reply)
 	})
-	_, addr := start(t, blogZone(), outside)
+	_, at := start(t, blogZone(), outside)
 	six := func(addr string) string {
 		name, _ := mdns.ReverseAddr(addr)
 		return name
@@ -37,7 +37,7 @@ func TestReverse(t *testing.T) {
 		{webTask, "128.10.in-addr.arpa.", "outside.example."},
 		{inTask, "7.2.0.192.in-addr.arpa.", "NXDOMAIN"},
 	} {
-		reply := query(t, "udp", addr, tt.from, tt.name, mdns.TypePTR)
+		reply := query(t, "udp", at, tt.from, tt.name, mdns.TypePTR)
 		got := mdns.RcodeToString[reply.Rcode]
 		if len(reply.Answer) > 0 {
 			got = reply.Answer[0].(*mdns.PTR).Ptr
@@ -46,7 +46,7 @@ func TestReverse(t *testing.T) {
 			t.Errorf("%s from %s: %s, want %s", tt.name, tt.from, got, tt.want)
 		}
 	}
-	if reply := query(t, "udp", addr, webTask, "1.0.128.10.in-addr.arpa.", mdns.TypeA); reply.Rcode != mdns.RcodeSuccess || len(reply.Answer) > 0 {
+	if reply := query(t, "udp", at, webTask, "1.0.128.10.in-addr.arpa.", mdns.TypeA); reply.Rcode != mdns.RcodeSuccess || len(reply.Answer) > 0 {
 		t.Errorf("a reverse name with an address: %v", reply)
 	}
 }

@@ -41,9 +41,11 @@ func TestHostNamesOfRoutes(t *testing.T) {
 	_, alone := start(t, zone)
 	door, unknown := result{"NOERROR", addrs("192.0.2.1")}, result{"NXDOMAIN", nil}
 	for _, tt := range []struct {
-		name, server, from, query string
-		qtype                     uint16
-		want                      result
+		name        string
+		server      listeners
+		from, query string
+		qtype       uint16
+		want        result
 	}{
 		{"a host name", office, webTask, "Login.Internal.", mdns.TypeA, door},
 		{"no IPv6", alone, webTask, "login.internal.", mdns.TypeAAAA, result{Code: "NOERROR"}},

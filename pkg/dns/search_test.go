@@ -33,8 +33,7 @@ func TestSearch(t *testing.T) {
 	})
 	zone := blogZone()
 	change(zone, apiTask, func(c *api.NameClient) { c.Search = []string{".", "own.example"} })
-	addr := freePort(t, node)
-	serve(t, dns.Config{Listen: addr, Upstreams: servers(outside),
+	_, at := serve(t, dns.Config{Upstreams: servers(outside),
 		Search: func() []string { return []string{"example", "corp.example"} }}, zone)
 	for _, test := range []struct {
 		from, name string
@@ -50,7 +49,7 @@ func TestSearch(t *testing.T) {
 		{apiTask, "db.", mdns.TypeA, result{"NOERROR", addrs("192.0.2.3")}},
 		{inTask, "db.", mdns.TypeA, result{"NXDOMAIN", nil}},
 	} {
-		reply := query(t, "udp", addr, test.from, test.name, test.qtype)
+		reply := query(t, "udp", at, test.from, test.name, test.qtype)
 		if diff := cmp.Diff(test.want, resultOf(reply), cmpResult); diff != "" {
 			t.Errorf("%s from %s (-want +got):\n%s", test.name, test.from, diff)
 		}

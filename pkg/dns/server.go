@@ -27,14 +27,12 @@ const (
 	// one packet of an overlay network. Clients repeat a query by TCP after a truncated reply.
 	maxUDP = 1232
 
-	// firstZoneWait is how long queries wait for the first zone after an upgrade from version 0.4, which leaves
-	// none behind. It is less than the time after which clients repeat a query.
+	// firstZoneWait is how long queries wait for the first zone, if the process has started without one.
+	// It is less than the time after which clients repeat a query.
 	firstZoneWait = 4 * time.Second
 )
 
 type Config struct {
-	// Listen is the ADDRESS:PORT of the node's sockets. No query is forwarded there.
-	Listen string
 	// Do runs fn in a network namespace, to which the sockets that fn creates belong.
 	Do func(netns string, fn func() error) error
 	// Upstreams returns the name servers for names outside the cluster, as ADDRESS:PORT, in the order
@@ -75,10 +73,8 @@ func (s *Server) Set(zone api.Zone) {
 
 // client is the sender of a query.
 type client struct {
-	addr netip.Addr
-	node bool // the node itself
-	// Queries from inside a task's network namespace have these instead of an address.
 	task  api.TaskID
+	addr  netip.Addr // the task's, according to the zone
 	netns string
 	names api.NameClient // the client's networks, stack and upstream servers
 	trace *trace         // of the query
@@ -96,7 +92,7 @@ func (s *Server) serve(ctx context.Context, from client, w dns.ResponseWriter, q
 		reply.Truncated = false // there is no other way to ask for the rest, and some clients would refuse the reply
 	}
 	if err := w.WriteMsg(reply); err != nil && !errors.Is(err, net.ErrClosed) {
-		s.Log.Debug("cannot send a DNS reply", "to", from.addr, "err", err)
+		s.Log.Debug("cannot send a DNS reply", "task", from.task, "err", err)
 	}
 }
 
@@ -110,14 +106,13 @@ func packetSize(query *dns.Msg) int {
 
 // answer returns the reply to a query, and counts it.
 func (s *Server) answer(ctx context.Context, from client, query *dns.Msg) *dns.Msg {
-	from.trace = &trace{task: from.task}
+	from.trace = new(trace)
 	reply := s.resolve(ctx, from, query)
-	s.counter.count(from.trace, reply.Rcode)
+	s.counter.count(from.task, from.trace, reply.Rcode)
 	return reply
 }
 
-// resolve returns the reply to a query. Tasks get the names on their networks, the node itself those on
-// all networks, and other clients none.
+// resolve returns the reply to a query. A task gets the names on its networks, and none if the zone lacks it.
 func (s *Server) resolve(ctx context.Context, from client, query *dns.Msg) *dns.Msg {
 	if query.Opcode != dns.OpcodeQuery || len(query.Question) != 1 {
 		return status(query, dns.RcodeNotImplemented)
@@ -130,17 +125,10 @@ func (s *Server) resolve(ctx context.Context, from client, query *dns.Msg) *dns.
 		return status(query, dns.RcodeServerFailure)
 	}
 	zone := s.zone.Load()
-	if from.task != "" {
-		from.addr = zone.Tasks[from.task]
-	} else {
-		from.trace.task = taskAt(zone, from.addr)
-	}
+	from.addr = zone.Tasks[from.task]
 	var isTask bool
 	if from.names, isTask = zone.Clients[from.addr]; !isTask {
-		if !from.node {
-			return status(query, dns.RcodeRefused)
-		}
-		from.names.Networks = api.SortedKeys(zone.Names)
+		return status(query, dns.RcodeRefused)
 	}
 	question := query.Question[0]
 	name := strings.ToLower(strings.TrimSuffix(question.Name, "."))
@@ -155,16 +143,6 @@ func (s *Server) resolve(ctx context.Context, from client, query *dns.Msg) *dns.
 		return s.answerFound(ctx, zone, from, name, addrs, query)
 	}
 	return s.answerUnknown(ctx, zone, from, name, query)
-}
-
-// taskAt returns the task on this node that has an address.
-func taskAt(z *api.Zone, addr netip.Addr) api.TaskID {
-	for task, at := range z.Tasks {
-		if at == addr {
-			return task
-		}
-	}
-	return ""
 }
 
 // answerUnknown answers for a name that stands for no service or task.

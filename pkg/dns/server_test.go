@@ -21,8 +21,7 @@ import (
 	"github.com/orch-dev/orch/pkg/dns"
 )
 
-// Loopback addresses stand for the node, its tasks and a stranger, whom the server distinguishes by
-// their source addresses.
+// The addresses of tasks, which are also their IDs. The zone lacks the stranger.
 const (
 	webTask  = "127.0.0.2" // on networks 1 and 2
 	apiTask  = "127.0.0.3" // on network 2
@@ -45,6 +44,9 @@ func blogZone() *api.Zone {
 	shop := &api.Named{Service: "2", Name: "shop_web", Stack: "shop", Addrs: addrs("10.128.0.2")}
 	return &api.Zone{
 		Pool: netip.MustParsePrefix("10.128.0.0/10"),
+		Tasks: map[api.TaskID]netip.Addr{
+			webTask: netip.MustParseAddr(webTask), apiTask: netip.MustParseAddr(apiTask), inTask: netip.MustParseAddr(inTask),
+		},
 		Clients: map[netip.Addr]api.NameClient{
 			netip.MustParseAddr(webTask): {Networks: []uint32{1, 2}},
 			netip.MustParseAddr(apiTask): {Networks: []uint32{2}},
@@ -104,27 +106,42 @@ func servers(list ...string) func() ([]string, error) {
 	return func() ([]string, error) { return list, nil }
 }
 
-// start runs a server until the test ends, and returns its address.
-func start(t *testing.T, zone *api.Zone, upstreams ...string) (*dns.Server, string) {
+// listen opens sockets for a task, and returns their address. The task has no network namespace.
+func listen(t *testing.T, task api.TaskID) (dns.Sockets, string) {
 	t.Helper()
 	addr := freePort(t, node)
-	return serve(t, dns.Config{Listen: addr, Upstreams: servers(upstreams...)}, zone), addr
-}
-
-// serve runs a server until the test ends.
-func serve(t *testing.T, cfg dns.Config, zone *api.Zone) *dns.Server {
-	t.Helper()
-	cfg.Log = slog.New(slog.DiscardHandler)
-	server := dns.New(cfg)
-	if zone != nil {
-		server.Set(*zone)
-	}
-	sockets, err := dns.Listen(cfg.Listen)
+	packets, err := net.ListenPacket("udp", addr)
 	if err != nil {
 		t.Fatal(err)
 	}
-	serveAt(t, server, sockets)
-	return server
+	streams, err := net.Listen("tcp", addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dns.Sockets{Packets: packets, Streams: streams, Task: task}, addr
+}
+
+// listeners has the address at which a server answers each task.
+type listeners map[string]string
+
+// start is serve with only these upstreams as its configuration.
+func start(t *testing.T, zone *api.Zone, upstreams ...string) (*dns.Server, listeners) {
+	t.Helper()
+	return serve(t, dns.Config{Upstreams: servers(upstreams...)}, zone)
+}
+
+// serve runs a server until the test ends.
+func serve(t *testing.T, cfg dns.Config, zone *api.Zone) (*dns.Server, listeners) {
+	t.Helper()
+	cfg.Log = slog.New(slog.DiscardHandler)
+	server, at := dns.New(cfg), make(listeners)
+	server.Set(*zone)
+	for _, task := range []string{webTask, apiTask, inTask, stranger} {
+		sockets, addr := listen(t, api.TaskID(task))
+		serveAt(t, server, sockets)
+		at[task] = addr
+	}
+	return server, at
 }
 
 // serveAt answers at the sockets until stop is called or the test ends.
@@ -141,22 +158,13 @@ func serveAt(t *testing.T, server *dns.Server, sockets dns.Sockets) (stop func()
 	return stop
 }
 
-// clientAt returns a client with this source address.
-func clientAt(network, from string) *mdns.Client {
-	dialer := &net.Dialer{Timeout: time.Minute, LocalAddr: &net.UDPAddr{IP: net.ParseIP(from)}}
-	if network == "tcp" {
-		dialer.LocalAddr = &net.TCPAddr{IP: net.ParseIP(from)}
-	}
-	return &mdns.Client{Net: network, Timeout: time.Minute, Dialer: dialer}
-}
-
-// query sends a query from an address.
-func query(t *testing.T, network, server, from, name string, qtype uint16) *mdns.Msg {
+// query sends a query from a task.
+func query(t *testing.T, network string, at listeners, from, name string, qtype uint16) *mdns.Msg {
 	t.Helper()
-	client := clientAt(network, from)
+	client := &mdns.Client{Net: network, Timeout: time.Minute}
 	question := new(mdns.Msg)
 	question.SetQuestion(name, qtype)
-	reply, _, err := client.Exchange(question, server)
+	reply, _, err := client.Exchange(question, at[from])
 	if err != nil {
 		t.Fatalf("query for %s from %s by %s: %v", name, from, network, err)
 	}
@@ -184,7 +192,7 @@ func resultOf(reply *mdns.Msg) result {
 var cmpResult = cmp.Options{cmpopts.EquateEmpty(), cmpopts.EquateComparable(netip.Addr{})}
 
 func TestNames(t *testing.T) {
-	_, addr := start(t, blogZone())
+	_, at := start(t, blogZone())
 	ok := func(list ...string) result { return result{"NOERROR", addrs(list...)} }
 	tests := []struct {
 		name  string
@@ -212,14 +220,13 @@ func TestNames(t *testing.T) {
 		{"unknown, IPv6", webTask, "nothing.", mdns.TypeAAAA, result{"NXDOMAIN", nil}},
 		{"outside, without upstreams", webTask, "example.com.", mdns.TypeA, result{"SERVFAIL", nil}},
 		{"outside, from an internal network", inTask, "example.com.", mdns.TypeA, result{"NXDOMAIN", nil}},
-		{"the node itself", node, "api.", mdns.TypeA, ok("10.128.0.3")},
 		{"a stranger", stranger, "web.", mdns.TypeA, result{"REFUSED", nil}},
 		{"a stranger, outside", stranger, "example.com.", mdns.TypeA, result{"REFUSED", nil}},
 	}
 	for _, test := range tests {
 		for _, network := range []string{"udp", "tcp"} {
 			t.Run(test.name+" "+network, func(t *testing.T) {
-				reply := query(t, network, addr, test.from, test.query, test.qtype)
+				reply := query(t, network, at, test.from, test.query, test.qtype)
 				if diff := cmp.Diff(test.want, resultOf(reply), cmpResult); diff != "" {
 					t.Errorf("reply (-want +got):\n%s", diff)
 				}
@@ -232,10 +239,10 @@ func TestNames(t *testing.T) {
 }
 
 func TestTasksInRandomOrder(t *testing.T) {
-	_, addr := start(t, blogZone())
+	_, at := start(t, blogZone())
 	first := map[string]int{}
 	for range 300 {
-		reply := query(t, "udp", addr, webTask, "tasks.web.", mdns.TypeA)
+		reply := query(t, "udp", at, webTask, "tasks.web.", mdns.TypeA)
 		first[reply.Answer[0].(*mdns.A).A.String()]++
 	}
 	// Each is expected to be first 100 times of 300. Fewer than 50 times is less likely than one in a
@@ -248,17 +255,17 @@ func TestTasksInRandomOrder(t *testing.T) {
 }
 
 func TestRemovedTask(t *testing.T) {
-	server, addr := start(t, blogZone())
-	query(t, "udp", addr, webTask, "tasks.web.", mdns.TypeA)
+	server, at := start(t, blogZone())
+	query(t, "udp", at, webTask, "tasks.web.", mdns.TypeA)
 	zone := blogZone()
 	zone.Names[1]["web"][0].Tasks = addrs("10.128.0.12")
 	delete(zone.Clients, netip.MustParseAddr(apiTask))
 	server.Set(*zone)
 	want := result{"NOERROR", addrs("10.128.0.12")}
-	if diff := cmp.Diff(want, resultOf(query(t, "udp", addr, webTask, "tasks.web.", mdns.TypeA)), cmpResult); diff != "" {
+	if diff := cmp.Diff(want, resultOf(query(t, "udp", at, webTask, "tasks.web.", mdns.TypeA)), cmpResult); diff != "" {
 		t.Errorf("reply (-want +got):\n%s", diff)
 	}
-	if got := resultOf(query(t, "udp", addr, apiTask, "web.", mdns.TypeA)); got.Code != "REFUSED" {
+	if got := resultOf(query(t, "udp", at, apiTask, "web.", mdns.TypeA)); got.Code != "REFUSED" {
 		t.Errorf("a removed task got %v", got)
 	}
 }
@@ -270,13 +277,13 @@ func TestManyTasksNeedTCP(t *testing.T) {
 		many = append(many, netip.AddrFrom4([4]byte{10, 128, byte(1 + i/250), byte(1 + i%250)}))
 	}
 	zone.Names[1]["web"][0].Tasks = many
-	_, addr := start(t, zone)
-	reply := query(t, "udp", addr, webTask, "tasks.web.", mdns.TypeA)
+	_, at := start(t, zone)
+	reply := query(t, "udp", at, webTask, "tasks.web.", mdns.TypeA)
 	reply.Compress = true // for the size of the packet
 	if !reply.Truncated || reply.Len() > 512 {
 		t.Errorf("over UDP: truncated %t, %d bytes", reply.Truncated, reply.Len())
 	}
-	got := resultOf(query(t, "tcp", addr, webTask, "tasks.web.", mdns.TypeA))
+	got := resultOf(query(t, "tcp", at, webTask, "tasks.web.", mdns.TypeA))
 	if diff := cmp.Diff(result{"NOERROR", many}, got, cmpResult); diff != "" {
 		t.Errorf("over TCP (-want +got):\n%s", diff)
 	}
@@ -290,8 +297,8 @@ func TestVeryManyTasks(t *testing.T) {
 		many = append(many, netip.AddrFrom4([4]byte{10, 128, byte(1 + i/250), byte(1 + i%250)}))
 	}
 	zone.Names[1]["web"][0].Tasks = many
-	_, addr := start(t, zone)
-	reply := query(t, "tcp", addr, webTask, "tasks.web.", mdns.TypeA)
+	_, at := start(t, zone)
+	reply := query(t, "tcp", at, webTask, "tasks.web.", mdns.TypeA)
 	if n := len(reply.Answer); n < 4000 || n == len(many) || reply.Truncated {
 		t.Errorf("%d addresses, marked truncated: %t", n, reply.Truncated)
 	}
@@ -299,10 +306,9 @@ func TestVeryManyTasks(t *testing.T) {
 
 // TestGoResolver resolves a name like an application.
 func TestGoResolver(t *testing.T) {
-	_, addr := start(t, blogZone())
+	_, at := start(t, blogZone())
 	resolver := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
-		dialer := net.Dialer{LocalAddr: &net.UDPAddr{IP: net.ParseIP(webTask)}}
-		return dialer.DialContext(ctx, network, addr)
+		return new(net.Dialer).DialContext(ctx, network, at[webTask])
 	}}
 	got, err := resolver.LookupNetIP(context.Background(), "ip", "tasks.web.")
 	if err != nil {
@@ -315,30 +321,6 @@ func TestGoResolver(t *testing.T) {
 	if diff := cmp.Diff(addrs("10.128.0.11", "10.128.0.12", "10.128.0.13"), got, cmpResult); diff != "" {
 		t.Errorf("addresses (-want +got):\n%s", diff)
 	}
-}
-
-func TestListenFails(t *testing.T) {
-	run := func(addr string) error {
-		_, err := dns.Listen(addr)
-		return err
-	}
-	if _, addr := start(t, blogZone()); run(addr) == nil {
-		t.Fatal("Listen on an address in use returned no error")
-	}
-	other := freePort(t, node)
-	streams, err := net.Listen("tcp", other)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer streams.Close()
-	if run(other) == nil {
-		t.Fatal("Listen on a TCP port in use returned no error")
-	}
-	conn, err := net.ListenPacket("udp", other)
-	if err != nil {
-		t.Fatalf("the UDP port is not free again: %v", err)
-	}
-	conn.Close()
 }
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -407,31 +389,23 @@ func TestForward(t *testing.T) {
 		_ = w.WriteMsg(reply)
 	})
 	change(zone, apiTask, func(c *api.NameClient) { c.Upstreams = []string{own} })
-	_, addr := start(t, zone, closed, fails, upstream(t, answer))
+	_, at := start(t, zone, closed, fails, upstream(t, answer))
 
-	if diff := cmp.Diff(result{"NOERROR", addrs("192.0.2.99")}, resultOf(query(t, "udp", addr, apiTask, "example.com.", mdns.TypeA)), cmpResult); diff != "" {
+	if diff := cmp.Diff(result{"NOERROR", addrs("192.0.2.99")}, resultOf(query(t, "udp", at, apiTask, "example.com.", mdns.TypeA)), cmpResult); diff != "" {
 		t.Errorf("from the task's own upstream (-want +got):\n%s", diff)
 	}
 
-	if diff := cmp.Diff(result{"NOERROR", addrs("192.0.2.7")}, resultOf(query(t, "udp", addr, webTask, "example.com.", mdns.TypeA)), cmpResult); diff != "" {
+	if diff := cmp.Diff(result{"NOERROR", addrs("192.0.2.7")}, resultOf(query(t, "udp", at, webTask, "example.com.", mdns.TypeA)), cmpResult); diff != "" {
 		t.Errorf("found (-want +got):\n%s", diff)
 	}
-	if got := resultOf(query(t, "udp", addr, webTask, "nothing.example.", mdns.TypeA)); got.Code != "NXDOMAIN" {
+	if got := resultOf(query(t, "udp", at, webTask, "nothing.example.", mdns.TypeA)); got.Code != "NXDOMAIN" {
 		t.Errorf("not found: %v", got)
 	}
-	if reply := query(t, "udp", addr, webTask, "large.example.", mdns.TypeA); !reply.Truncated {
+	if reply := query(t, "udp", at, webTask, "large.example.", mdns.TypeA); !reply.Truncated {
 		t.Error("a large reply by UDP is not marked truncated")
 	}
-	if got := resultOf(query(t, "tcp", addr, webTask, "large.example.", mdns.TypeA)); len(got.Addrs) != 100 {
+	if got := resultOf(query(t, "tcp", at, webTask, "large.example.", mdns.TypeA)); len(got.Addrs) != 100 {
 		t.Errorf("a large reply by TCP: %d addresses, want 100", len(got.Addrs))
-	}
-}
-
-func TestForwardNotToItself(t *testing.T) {
-	addr := freePort(t, node)
-	serve(t, dns.Config{Listen: addr, Upstreams: servers(addr)}, blogZone())
-	if got := resultOf(query(t, "udp", addr, webTask, "example.com.", mdns.TypeA)); got.Code != "SERVFAIL" {
-		t.Errorf("got %v, want SERVFAIL", got)
 	}
 }
 

@@ -60,8 +60,7 @@ type Stats map[string]*Counts
 
 // trace records how one query is answered.
 type trace struct {
-	task      api.TaskID // empty: the client is no task
-	refused   bool       // by the task's reach
+	refused   bool // by the task's reach
 	forwarded bool
 	waited    time.Duration // for upstreams
 	timedOut  bool
@@ -90,11 +89,7 @@ type counter struct {
 	services Stats
 }
 
-func (c *counter) count(t *trace, rcode int) {
-	task := t.task
-	if task == "" {
-		return
-	}
+func (c *counter) count(task api.TaskID, t *trace, rcode int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.tasks[task] == nil && len(c.tasks) >= mostCounted {

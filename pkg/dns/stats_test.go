@@ -19,17 +19,16 @@ func TestStats(t *testing.T) {
 			w.WriteMsg(new(mdns.Msg).SetRcode(q, code))
 		}
 	})
-	zone, addr := blogZone(), freePort(t, node)
-	zone.Tasks = map[api.TaskID]netip.Addr{"web": netip.MustParseAddr(webTask), "api": netip.MustParseAddr(apiTask), "gone": netip.MustParseAddr(inTask)}
+	zone := blogZone()
 	change(zone, apiTask, func(c *api.NameClient) { c.Reach = &api.PlanReach{} })
-	server := serve(t, dns.Config{Listen: addr, Upstreams: servers(public), NoteLookup: func(api.SeenCall, []netip.Addr) error { return nil }}, zone)
-	services := map[api.TaskID]string{"web": "blog_web", "api": "shop_api"}
+	server, at := serve(t, dns.Config{Upstreams: servers(public), NoteLookup: func(api.SeenCall, []netip.Addr) error { return nil }}, zone)
+	services := map[api.TaskID]string{webTask: "blog_web", apiTask: "shop_api"}
 	for from, names := range map[string][]string{
 		webTask: {"web.", "web.", "nothing.", "good.test.", "missing.test.", "broken.test.", "silent.test."},
-		apiTask: {"web.", "good.test."}, inTask: {"web."}, node: {"web."}, stranger: {"web."},
+		apiTask: {"web.", "good.test."}, inTask: {"web."}, stranger: {"web."},
 	} {
 		for _, name := range names {
-			query(t, "udp", addr, from, name, mdns.TypeA)
+			query(t, "udp", at, from, name, mdns.TypeA)
 			server.Stats(services) // resets nothing
 		}
 	}
@@ -37,7 +36,7 @@ func TestStats(t *testing.T) {
 	want := dns.Stats{
 		"blog_web": {Cluster: results{dns.Answered: 2, dns.NoSuchName: 1}, Forwarded: results{dns.Answered: 1, dns.NoSuchName: 1, dns.Failed: 1, dns.TimedOut: 1}},
 		"shop_api": {Cluster: results{dns.NotInReach: 2}},
-		"":         {Cluster: results{dns.Answered: 1}},
+		"":         {Cluster: results{dns.Answered: 1, dns.Failed: 1}},
 	}
 	options := cmp.Options{cmpopts.EquateEmpty(), cmpopts.IgnoreFields(dns.Counts{}, "Durations", "Total")}
 	got := server.Stats(services)

@@ -175,9 +175,6 @@ func (c *Client) Stats(serviceOf map[api.TaskID]string) (dns.Stats, error) {
 	if err == nil {
 		err = s.receive(&res)
 	}
-	if err == nil && res.Error != "" { // an older version does not know the operation
-		err = errors.New(res.Error)
-	}
 	if err != nil {
 		return nil, fmt.Errorf("fetch the name server's counters: %w", err)
 	}

@@ -26,7 +26,8 @@ type inventory struct {
 	Calls     dataplane.CallMemory
 }
 
-// place says where a listener is. It is zero for the node's own.
+// place says where a listener is. Version 0.6.0 also hands over a listener with the zero place, which
+// syncListeners closes.
 type place struct {
 	Task      api.TaskID
 	Namespace namespace

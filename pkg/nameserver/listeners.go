@@ -36,7 +36,7 @@ func (p *Process) serveAt(at place, sockets dns.Sockets) {
 	}()
 }
 
-// syncListeners gives the node and each living task a listener, and closes all others: open sockets would keep a
+// syncListeners gives each living task a listener, and closes all others: open sockets would keep a
 // network namespace alive. It returns why tasks have no listener.
 func (p *Process) syncListeners() map[api.TaskID]string {
 	wanted := make(map[place]bool)
@@ -46,13 +46,12 @@ func (p *Process) syncListeners() map[api.TaskID]string {
 		}
 	}
 	for at, l := range p.listeners {
-		if l.hasEnded() || at != (place{}) && !wanted[at] {
+		if l.hasEnded() || !wanted[at] {
 			l.stop()
 			l.Close()
 			delete(p.listeners, at)
 		}
 	}
-	p.listenOnNode()
 	unserved := make(map[api.TaskID]string)
 	for at := range wanted {
 		if _, open := p.listeners[at]; open {
@@ -66,18 +65,4 @@ func (p *Process) syncListeners() map[api.TaskID]string {
 		p.serveAt(at, dns.Sockets{Packets: packets, Streams: streams})
 	}
 	return unserved
-}
-
-// listenOnNode opens the node's listener if it is missing. Its address exists once a daemon has written the settings.
-func (p *Process) listenOnNode() {
-	if _, open := p.listeners[place{}]; open || !p.settings.known {
-		return
-	}
-	sockets, err := dns.Listen(p.Listen)
-	if err == nil {
-		p.serveAt(place{}, sockets)
-	} else if !p.nodeUnserved {
-		p.Log.Warn("tasks that version 0.1 has started cannot resolve names", "err", err)
-	}
-	p.nodeUnserved = err != nil
 }

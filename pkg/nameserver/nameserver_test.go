@@ -3,11 +3,15 @@ package nameserver
 import (
 	"context"
 	"fmt"
+	"log/slog"
+	"net"
 	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/orch-dev/orch/pkg/dns"
 )
 
 func TestAChangeIsServedWhenItReturns(t *testing.T) {
@@ -55,6 +59,40 @@ func TestAHandOverLosesNoQuery(t *testing.T) {
 		await(t, "answers", func() bool { return answers.Load() > before+10 || ctx.Err() != nil })
 	}
 	t.Logf("%d queries", answers.Load())
+}
+
+// Version 0.6.0 also hands over the sockets at which it answers on the node. They must not stay open.
+func TestSocketsWithoutATaskAreClosed(t *testing.T) {
+	n := newNode(t)
+	kill(n.process)
+	old, err := Start(Config{Dir: n.dir, Patience: long, Log: slog.New(slog.DiscardHandler), Level: new(slog.LevelVar)})
+	must(t, err)
+	defer old.control.Close()
+	packets, err := net.ListenPacket("udp", "127.0.0.1:0")
+	must(t, err)
+	streams, err := net.Listen("tcp", "127.0.0.1:0")
+	must(t, err)
+	old.serveAt(place{}, dns.Sockets{Packets: packets, Streams: streams})
+	handedOver := make(chan error, 1)
+	go func() {
+		conn, err := old.control.AcceptUnix()
+		if err == nil {
+			defer conn.Close()
+			err = peer{conn, long}.receive(new(request))
+		}
+		if err == nil {
+			err = old.handOver(peer{conn, long})
+		}
+		handedOver <- err
+	}()
+	n.startProcess(long)
+	must(t, <-handedOver)
+	old.Drain(t.Context())
+	await(t, "the end of the node's sockets", func() bool {
+		again, err := net.Listen("tcp", streams.Addr().String())
+		return err == nil && again.Close() == nil
+	})
+	n.resolves("10.128.0.1")
 }
 
 func TestTheProcessOutlivesASuccessorThatDies(t *testing.T) {

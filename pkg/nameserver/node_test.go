@@ -38,7 +38,7 @@ func TestMain(m *testing.M) {
 	go func() { io.Copy(io.Discard, os.Stdin); stop() }()
 	patience, _ := time.ParseDuration(os.Args[3])
 	firstRenewal = time.Millisecond
-	p, err := Start(Config{Dir: os.Args[2], Listen: "127.0.0.1:0", Patience: patience, Log: slog.Default(), Level: new(slog.LevelVar)})
+	p, err := Start(Config{Dir: os.Args[2], Patience: patience, Log: slog.Default(), Level: new(slog.LevelVar)})
 	if err != nil {
 		panic(err)
 	}

@@ -29,7 +29,6 @@ const (
 // Config configures the name server's process.
 type Config struct {
 	Dir      string        // shared with the Client
-	Listen   string        // ADDRESS:PORT of the node's own listener
 	Patience time.Duration // with the daemon, the predecessor and the successor
 	Log      *slog.Logger
 	Level    *slog.LevelVar // of Log; follows Settings.Debug
@@ -46,9 +45,8 @@ type Process struct {
 
 	namespaces atomic.Pointer[map[api.TaskID]string] // see shareNamespaces
 
-	listeners    map[place]listener
-	nodeUnserved bool          // the last attempt to open the node's listener has failed
-	draining     chan struct{} // closed by Drain
+	listeners map[place]listener
+	draining  chan struct{} // closed by Drain
 
 	control     *net.UnixListener
 	controlFile fs.FileInfo
@@ -59,7 +57,7 @@ func Start(cfg Config) (*Process, error) {
 	p := &Process{Config: cfg, state: newState(cfg.Dir), listeners: make(map[place]listener), draining: make(chan struct{})}
 	p.resolv.Store(dns.NewResolvConf(os.DevNull))
 	p.dns = dns.New(dns.Config{
-		Listen: cfg.Listen, Do: netdev.Do, NoteLookup: p.calls.NoteLookup, Log: cfg.Log,
+		Do: netdev.Do, NoteLookup: p.calls.NoteLookup, Log: cfg.Log,
 		Upstreams: func() ([]string, error) { return p.resolv.Load().Servers() },
 		Search:    func() []string { return p.resolv.Load().Search() },
 	})

@@ -1,7 +1,6 @@
 package nameserver
 
 import (
-	"net"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -26,25 +25,5 @@ func TestStatsNeitherWaitForNorKillAProcessThatHangs(t *testing.T) {
 	want := dns.Stats{"blog_web": {Cluster: map[dns.Result]uint64{dns.Answered: 2}}}
 	if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
-	}
-}
-
-func TestStatsOfAnOlderProcess(t *testing.T) {
-	n := newNode(t)
-	kill(n.process)
-	must(t, unix.Unlink(controlPath(n.dir)))
-	control, err := net.ListenUnix("unix", &net.UnixAddr{Name: controlPath(n.dir), Net: "unix"})
-	must(t, err)
-	defer control.Close()
-	go func() {
-		if conn, err := control.AcceptUnix(); err == nil {
-			defer conn.Close()
-			peer{conn, long}.receive(new(struct{ Op operation }))
-			peer{conn, long}.send(struct{ Error string }{`unknown operation "stats"`})
-		}
-	}()
-	n.daemon.statsPatience = long
-	if _, err := n.daemon.Stats(nil); err == nil || err.Error() != `fetch the name server's counters: unknown operation "stats"` {
-		t.Errorf("Stats: %v", err)
 	}
 }

@@ -77,9 +77,6 @@ func (z *zoneFiles) load() (changed bool, err error) {
 
 // value returns the whole zone.
 func (z *zoneFiles) value() api.Zone {
-	if z.rest.value.Names != nil { // an older daemon writes only this file
-		return z.rest.value
-	}
 	all := newZonePart()
 	for i := range z.parts {
 		maps.Copy(all.Names, z.parts[i].value.Names)

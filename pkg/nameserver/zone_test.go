@@ -46,16 +46,3 @@ func TestAChangeRewritesOnePartOfTheZone(t *testing.T) {
 		}
 	}
 }
-
-func TestTheZoneOfAnOlderDaemonIsRead(t *testing.T) {
-	dir := t.TempDir()
-	older, reader := file[api.Zone]{path: filepath.Join(dir, "zone.json")}, newZoneFiles(dir)
-	older.set(zoneWith("10.128.0.1"))
-	must(t, older.save())
-	if changed, err := reader.load(); !changed || err != nil {
-		t.Fatalf("the reader finds a zone: %t, %v", changed, err)
-	}
-	if diff := cmp.Diff(older.value.Names, reader.value().Names, cmpopts.EquateComparable(netip.Addr{})); diff != "" {
-		t.Errorf("the reader's names (-want +got):\n%s", diff)
-	}
-}

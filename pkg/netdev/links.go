@@ -1,7 +1,7 @@
 // Package netdev manages the node's part of the kernel's network: the interface of each task, and
 // the addresses, routes and firewall rules that tasks need on the node.
 //
-//	links.go        set up the node: forwarding, the name server's address, firewall rules
+//	links.go        set up the node: forwarding, routes, firewall rules
 //	settings.go     the kernel settings that the node needs, at its start and after `sysctl --system`
 //	attach.go       give a task its eth0, one end of a veth pair
 //	tables.go       our nftables rules: masquerading, and what must not pass
@@ -33,8 +33,6 @@ import (
 type Config struct {
 	// Uplink is the device that leads to the other nodes and to the outside.
 	Uplink string
-	// DNSAddr is the address of the node's name server for tasks.
-	DNSAddr netip.Addr
 	// Pool has the addresses of the cluster's tasks, and its virtual IPs.
 	Pool netip.Prefix
 	// Pool6 is the IPv6 prefix of tasks (api.Pool6). If it is unset, tasks get no IPv6 address.
@@ -70,9 +68,6 @@ func New(cfg Config) *Links {
 
 // Setup prepares the node for tasks. It is idempotent, and changes nothing that is already right.
 func (l *Links) Setup() error {
-	if _, err := l.addDNSAddr(); err != nil {
-		return fmt.Errorf("add address %s: %w", l.cfg.DNSAddr, err)
-	}
 	if _, err := applySettings(l.nodeSettings(), l.cfg.Sysctl); err != nil {
 		return err
 	}
@@ -116,7 +111,6 @@ func (l *Links) Purge() error {
 		{"the routing rules for tasks", removeTaskRules},
 		{"nftables table " + tableName, removeTables},
 		{"rules in the engine's firewall", l.removeAllowForwarding},
-		{"address " + l.cfg.DNSAddr.String(), l.removeDNSAddr},
 	} {
 		if err := part.remove(); err != nil {
 			errs = append(errs, fmt.Errorf("delete %s: %w", part.name, err))
@@ -193,40 +187,6 @@ func deleteLink(link netlink.Link) error {
 }
 
 func isNotFound(err error) bool { return errors.As(err, new(netlink.LinkNotFoundError)) }
-
-// addDNSAddr reports whether the address was missing.
-func (l *Links) addDNSAddr() (missing bool, err error) {
-	lo, err := netlink.LinkByName("lo")
-	if err != nil {
-		return false, err
-	}
-	if err := netlink.LinkSetUp(lo); err != nil {
-		return false, err
-	}
-	err = netlink.AddrAdd(lo, hostAddr(l.cfg.DNSAddr))
-	if errors.Is(err, unix.EEXIST) {
-		return false, nil
-	}
-	return true, err
-}
-
-func (l *Links) removeDNSAddr() error {
-	lo, err := netlink.LinkByName("lo")
-	if err != nil {
-		return err
-	}
-	err = netlink.AddrDel(lo, hostAddr(l.cfg.DNSAddr))
-	if errors.Is(err, unix.EADDRNOTAVAIL) {
-		return nil
-	}
-	return err
-}
-
-// hostAddr returns an address of scope host, which the kernel never uses as the source of packets
-// to tasks.
-func hostAddr(addr netip.Addr) *netlink.Addr {
-	return &netlink.Addr{IPNet: single(addr), Scope: unix.RT_SCOPE_HOST}
-}
 
 // single returns the network that has only addr.
 func single(addr netip.Addr) *net.IPNet {

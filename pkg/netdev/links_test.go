@@ -47,7 +47,6 @@ func TestTaskReachesNodeDNSAndOutside(t *testing.T) {
 		wantSeen netip.Addr
 	}{
 		{"task to node", task, nodeAddr, 8000, addrA},
-		{"task to the node's DNS address", task, dnsAddr, 8000, addrA},
 		{"task to the node's neighbour", task, outsideAddr, 8000, nodeAddr},
 		{"task to far outside", task, farAddr, 8000, nodeAddr},
 		{"node to task", f.node, addrA, 80, nodeAddr},
@@ -280,9 +279,6 @@ func TestListDetachPurge(t *testing.T) {
 	}
 	if got := ip(t, f.node, "-4", "route", "show", "table", "all", "type", "unreachable"); got != "" {
 		t.Errorf("unreachable routes after Purge: %s", got)
-	}
-	if got := ip(t, f.node, "-4", "-brief", "address", "show", "dev", "lo"); strings.Contains(got, dnsAddr.String()) {
-		t.Errorf("address left after Purge: %s", got)
 	}
 	in(t, f.node, func() error {
 		out, err := exec.Command("nft", "list", "tables").CombinedOutput()

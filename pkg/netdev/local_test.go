@@ -47,9 +47,7 @@ func TestWatchLocal(t *testing.T) {
 			ranges, listErr := LocalRanges()
 			err, got = errors.Join(err, listErr), nil
 			for _, r := range ranges {
-				if r.Addr() != dnsAddr {
-					got = append(got, r.String())
-				}
+				got = append(got, r.String())
 			}
 			switch {
 			case !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))):

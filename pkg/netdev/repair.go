@@ -20,7 +20,6 @@ func (l *Links) Repair() (repaired []string, err error) {
 		name   string
 		repair func() (missing bool, err error)
 	}{
-		{"the address of the tasks' name server", l.addDNSAddr},
 		{"nftables rules", l.repairTables},
 		{"rules in the engine's firewall", l.allowForwarding},
 		{"the tasks' devices in firewalld", func() (bool, error) { return l.openZone(), nil }},

@@ -31,7 +31,7 @@ func sh(t *testing.T, ns, commands string) {
 // state returns everything that Links manages on a node.
 func (f *fabric) state(t *testing.T) string {
 	t.Helper()
-	parts := []string{ip(t, f.node, "-4", "route", "get", addrA.String()), ip(t, f.node, "-4", "-brief", "address", "show", "dev", "lo"),
+	parts := []string{ip(t, f.node, "-4", "route", "get", addrA.String()),
 		ip(t, f.node, "-4", "route", "show", "table", "all", "type", "unreachable"), ip(t, f.node, "-6", "route", "show", "type", "unreachable")}
 	for _, table := range []string{"ip filter", "ip orch", "ip6 orch"} {
 		in(t, f.node, func() error {
@@ -87,22 +87,21 @@ func TestRepair(t *testing.T) {
 		{"all rules are flushed, and the engine is restarted", "nft flush ruleset\n" + engine},
 		{"a rule is removed", "nft flush chain ip orch postrouting"},
 		{"the members are removed", "nft flush set ip orch members"},
-		{"the loopback device loses our address", "ip addr del 169.254.20.53/32 dev lo"},
 	} {
 		sh(t, f.node, c.change)
 		await(t, c.name, whole, func() string { return f.state(t) })
-		for to, want := range map[netip.Addr]netip.Addr{dnsAddr: addrA, farAddr: nodeAddr} {
+		for to, want := range map[netip.Addr]netip.Addr{nodeAddr: addrA, farAddr: nodeAddr} {
 			if seen := seenAs(t, task, netip.AddrPortFrom(to, 8000)); seen != want.String() {
 				t.Errorf("%s: %s sees the task as %s, want %s", c.name, to, seen, want)
 			}
 		}
 	}
-	// Tasks reach the name server while the uplink has no address.
-	sh(t, f.node, "ip addr flush dev up0")
+	// Tasks reach the node's other addresses while the uplink has none.
+	sh(t, f.node, "ip addr add 169.254.7.53/32 scope host dev lo\nip addr flush dev up0")
 	await(t, "route without an address of the uplink", "true", func() string {
 		return strconv.FormatBool(strings.Contains(ip(t, f.node, "-4", "route", "show"), addrA.String()+" dev "+DeviceName(taskA)))
 	})
-	seenAs(t, task, netip.AddrPortFrom(dnsAddr, 8000))
+	seenAs(t, task, netip.MustParseAddrPort("169.254.7.53:8000"))
 	// The repair itself is the last change, so the calls end.
 	for {
 		select {

@@ -3,7 +3,6 @@ package netdev
 import (
 	"io"
 	"net"
-	"net/netip"
 	"testing"
 	"time"
 
@@ -30,7 +29,7 @@ func newTalk(t *testing.T) *talk {
 			return err
 		}
 		k.must(netlink.LinkSetUp(lo))
-		k.must(netlink.AddrAdd(lo, hostAddr(netip.MustParseAddr("192.0.2.1")))) // clients on loopback do not count
+		k.must(netlink.AddrAdd(lo, &netlink.Addr{IPNet: single(nodeAddr)})) // clients on loopback do not count
 		k.listener, err = net.ListenTCP("tcp", &net.TCPAddr{Port: 80})
 		return err
 	})

@@ -72,7 +72,6 @@ var (
 	nodeAddr    = netip.MustParseAddr("192.0.2.1")
 	outsideAddr = netip.MustParseAddr("192.0.2.2")
 	farAddr     = netip.MustParseAddr("198.51.100.7") // behind the default route
-	dnsAddr     = netip.MustParseAddr("169.254.20.53")
 	pool        = netip.MustParsePrefix("10.128.0.0/10")
 
 	nodeAddr6    = netip.MustParseAddr("2001:db8:1::1")
@@ -84,7 +83,7 @@ var (
 func newFabric(t *testing.T) *fabric {
 	t.Helper()
 	f := &fabric{node: newNS(t), outside: newNS(t)}
-	f.links = New(Config{Uplink: "up0", DNSAddr: dnsAddr, Pool: pool, Pool6: pool6, Owner: "test"})
+	f.links = New(Config{Uplink: "up0", Pool: pool, Pool6: pool6, Owner: "test"})
 	in(t, f.node, func() error {
 		ns, err := os.Open(f.outside)
 		if err != nil {
@@ -96,6 +95,9 @@ func newFabric(t *testing.T) *fabric {
 		pair := netlink.NewVeth(attrs)
 		pair.PeerName, pair.PeerNamespace = "eth0", netlink.NsFd(ns.Fd())
 		if err := netlink.LinkAdd(pair); err != nil {
+			return err
+		}
+		if err := netlink.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "lo"}}); err != nil {
 			return err
 		}
 		return errors.Join(give("up0", netip.PrefixFrom(nodeAddr, 24)), give("up0", netip.PrefixFrom(nodeAddr6, 64)),

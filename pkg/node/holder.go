@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"net/netip"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -34,7 +33,7 @@ func RunSocketHolder(ctx context.Context, path string) error {
 	queue, level := &logQueue{to: os.Stderr}, new(slog.LevelVar)
 	defer queue.flush(logFlushTime)
 	names, err := nameserver.Start(nameserver.Config{
-		Dir: namesDir(filepath.Dir(path)), Listen: netip.AddrPortFrom(dnsAddr, 53).String(), Patience: nameserver.Patience,
+		Dir: namesDir(filepath.Dir(path)), Patience: nameserver.Patience,
 		Log: slog.New(slog.NewTextHandler(queue, &slog.HandlerOptions{Level: level})).With("part", "dns"), Level: level,
 	})
 	if err != nil {
@@ -49,7 +48,7 @@ func RunSocketHolder(ctx context.Context, path string) error {
 		draining, cancel := context.WithTimeout(ctx, namesDrainTime)
 		defer cancel()
 		names.Drain(draining)
-	case errors.Is(cause, holder.ErrDismissed): // by `orch leave`, or by a daemon of version 0.4, which answers names itself
+	case errors.Is(cause, holder.ErrDismissed): // by `orch leave`
 		return names.Discard()
 	case ctx.Err() == nil && !errors.Is(cause, context.Canceled):
 		return cause

@@ -22,10 +22,6 @@ import (
 	"github.com/orch-dev/orch/pkg/wireguard"
 )
 
-// dnsAddr is the name server's address on the node. Only tasks started by version 0.1 or older use
-// it; others have a name server inside their network namespace.
-var dnsAddr = netip.MustParseAddr("169.254.20.53")
-
 // nodeNetwork is a member's network: data plane, interfaces, tunnels and name server.
 type nodeNetwork struct {
 	*dataplane.Dataplane // nil before open
@@ -81,7 +77,7 @@ func (b *base) openLinks(self identity.Self, uplink string) (*netdev.Links, erro
 	if err != nil {
 		return nil, fmt.Errorf("pool: %w", err)
 	}
-	return netdev.New(netdev.Config{Uplink: uplink, DNSAddr: dnsAddr, Pool: pool, Pool6: api.Pool6(self.ClusterID), OverlayPort: self.VXLANPort, Owner: ownerTag(self.ClusterID), Sysctl: b.sysctls.Set}), nil
+	return netdev.New(netdev.Config{Uplink: uplink, Pool: pool, Pool6: api.Pool6(self.ClusterID), OverlayPort: self.VXLANPort, Owner: ownerTag(self.ClusterID), Sysctl: b.sysctls.Set}), nil
 }
 
 func (b *base) openPlane(self identity.Self, uplink *net.Interface, calls dataplane.CallKeeper) (*dataplane.Dataplane, error) {

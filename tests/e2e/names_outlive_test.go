@@ -17,7 +17,6 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/lab"
 	"github.com/orch-dev/orch/pkg/wait"
-	"github.com/orch-dev/orch/tests/released"
 )
 
 // TestNamesOutlive has a task with a reach on the worker n2. Its names resolve whatever happens to the daemon.
@@ -61,32 +60,6 @@ func TestNamesOutlive(t *testing.T) {
 		}
 		return nil
 	})
-}
-
-// TestUpgradeOfNames goes from version 0.4, whose daemon answers names itself, to this one, back, and forth again.
-// The task is never restarted.
-func TestUpgradeOfNames(t *testing.T) {
-	if os.Getenv("ORCH_EVERY_RELEASE") == "" {
-		t.Skip("run make test-upgrades")
-	}
-	t.Parallel()
-	old := filepath.Join(t.TempDir(), "orch")
-	buildReleased(t, released.Version04, old)
-	c, install := newUpgradable(t, lab.Options{Nodes: 2, Managers: 1, Lease: 2 * time.Minute, Binary: old})
-	n, holder := newNamesLab(t, c), c.holder(t, "n2", 0)
-	for _, program := range []string{orchProgram, old, orchProgram} {
-		install("n2", program)
-		mustDo(t, c.StopDaemon(t.Context(), "n2"))
-		mustDo(t, c.Start(t.Context(), "n2"))
-		holder = c.holder(t, "n2", holder)
-		await(t, patience, "names resolve", func() error { return n.lookUp("udp", "db", n.db, briefly) })
-		if program == orchProgram {
-			mustDo(t, c.KillDaemon(t.Context(), "n2"))
-		} else if _, err := os.Stat(filepath.Join(c.find("n2").RunDir, "names")); !os.IsNotExist(err) {
-			t.Errorf("the next upgrade would find an old zone: %v", err)
-		}
-		n.resolves(t, program)
-	}
 }
 
 // namesLab is a cluster with the stack outlive. N.pay.test has the address payPrefix+N, at the lab's client.

@@ -154,7 +154,7 @@ func (m *machine) startEngine() {
 // startDaemon does what a daemon does with the network at its start.
 func (m *machine) startDaemon() {
 	m.Helper()
-	m.links = netdev.New(netdev.Config{Uplink: "up0", DNSAddr: netip.MustParseAddr("169.254.20.53"), Pool: netip.MustParsePrefix("10.128.0.0/10")})
+	m.links = netdev.New(netdev.Config{Uplink: "up0", Pool: netip.MustParsePrefix("10.128.0.0/10")})
 	m.must(netdev.Do(m.node, func() error {
 		if err := m.links.Setup(); err != nil {
 			return err

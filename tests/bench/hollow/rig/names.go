@@ -33,7 +33,7 @@ func openNetwork(ctx context.Context, dir string, cfg dataplane.Config) (*datapl
 // openNameServer runs the process that reads the probe's zone.
 func openNameServer(ctx context.Context, first order) (handler, error) {
 	server, err := nameserver.Start(nameserver.Config{
-		Dir: namesDir(first.Config.Dir), Listen: nameServer, Patience: patience, Log: errorLog, Level: new(slog.LevelVar),
+		Dir: namesDir(first.Config.Dir), Patience: patience, Log: errorLog, Level: new(slog.LevelVar),
 	})
 	if err != nil {
 		return nil, err

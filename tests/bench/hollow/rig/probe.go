@@ -19,6 +19,7 @@ type probe struct {
 	node  api.NodeID
 	agent *agent.Agent
 	plane *dataplane.Dataplane
+	names agent.Names
 	doors *keeper.Keeper
 	views atomic.Int64
 }
@@ -33,8 +34,7 @@ func openProbe(ctx context.Context, first order) (handler, error) {
 	if err != nil {
 		return nil, err
 	}
-	var names agent.Names
-	if p.plane, names, err = openNetwork(ctx, dir, dataplane.Config{PinDir: filepath.Join(dir, "bpf", "orch"), Uplink: uplink}); err != nil {
+	if p.plane, p.names, err = openNetwork(ctx, dir, dataplane.Config{PinDir: filepath.Join(dir, "bpf", "orch"), Uplink: uplink}); err != nil {
 		return nil, err
 	}
 	if p.doors, err = keeper.Listen(doorSocket(dir), errorLog); err != nil {
@@ -42,7 +42,7 @@ func openProbe(ctx context.Context, first order) (handler, error) {
 	}
 	supply := feed.New(p.node, p.doors, func() *rpc.Client { return pool.Manager(directory.Addr()) }, errorLog)
 	cfg := agentConfig(first.Join, link.Index)
-	cfg.Dataplane, cfg.Names, cfg.Follower = p.plane, withoutSockets{names}, supply
+	cfg.Dataplane, cfg.Names, cfg.Follower = p.plane, withoutSockets{p.names}, supply
 	cfg.Managers = tapped{directory, func(u *api.StateUpdate) {
 		if u.Reset {
 			p.views.Add(1)

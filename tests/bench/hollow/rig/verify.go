@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -63,10 +64,10 @@ func (p *probe) verify(ctx context.Context, want []serving) error {
 	if err != nil {
 		return err
 	}
-	clients := make(map[string]netip.Addr) // a task on this node, by stack
+	clients := make(map[string]api.TaskID) // a task on this node, by stack
 	for _, t := range view.Tasks {
 		if t.NodeID == p.node && t.Endpoint.State == api.EndpointReady {
-			clients[t.Stack] = t.Endpoint.Addr
+			clients[t.Stack] = t.ID
 		}
 	}
 	for _, s := range want {
@@ -75,7 +76,7 @@ func (p *probe) verify(ctx context.Context, want []serving) error {
 		}
 		got := map[string][]netip.Addr{"view": inView[s.Name], "kernel": inKernel[s.VIP]}
 		if client, here := clients[s.Stack]; here {
-			if got["name server"], err = resolve(ctx, client, "tasks."+s.Name+"."); err != nil {
+			if got["name server"], err = p.resolve(ctx, client, "tasks."+s.Name+"."); err != nil {
 				return err
 			}
 		}
@@ -102,11 +103,14 @@ func (p *probe) activeBackends() (map[netip.Addr][]netip.Addr, error) {
 	return active, err
 }
 
-// resolve asks the probe's name server, as the task with the client's address.
-func resolve(ctx context.Context, client netip.Addr, name string) ([]netip.Addr, error) {
+// resolve asks the probe's name server as a task. The probe's network namespace is the task's meanwhile.
+func (p *probe) resolve(ctx context.Context, task api.TaskID, name string) ([]netip.Addr, error) {
+	defer p.names.Leave(task)
+	if err := p.names.Join(task, fmt.Sprintf("/proc/%d/ns/net", os.Getpid())); err != nil {
+		return nil, err
+	}
 	resolver := net.Resolver{PreferGo: true, Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		dialer := net.Dialer{LocalAddr: &net.UDPAddr{IP: client.AsSlice()}}
-		return dialer.DialContext(ctx, "udp", nameServer)
+		return new(net.Dialer).DialContext(ctx, "udp", netip.AddrPortFrom(api.NameServer, 53).String())
 	}}
 	return resolver.LookupNetIP(ctx, "ip4", name)
 }
