@@ -9,8 +9,7 @@ import (
 
 // lookAtKernel is a part of lookScript. It prints what the kernel lacks. Without modprobe or the directory of
 // modules, nothing is known about WireGuard.
-const lookAtKernel = `[ -e /sys/kernel/btf/vmlinux ] || echo lacks ` + kernelBTF + `
-grep -qw memory /sys/fs/cgroup/cgroup.controllers || [ -d /sys/fs/cgroup/memory ] || echo lacks ` + memoryController + `
+const lookAtKernel = `grep -qw memory /sys/fs/cgroup/cgroup.controllers || [ -d /sys/fs/cgroup/memory ] || echo lacks ` + memoryController + `
 if [ ! -d /sys/module/wireguard ] && [ -d "/lib/modules/$(uname -r)" ]; then
 	modprobe -nq wireguard
 	[ $? = 1 ] && echo lacks ` + wireGuard + `
@@ -24,7 +23,6 @@ done`
 
 // These are entries of facts.KernelLacks, beside the paths of devices.
 const (
-	kernelBTF        = "btf"
 	memoryController = "memory-controller"
 	wireGuard        = "wireguard"
 )

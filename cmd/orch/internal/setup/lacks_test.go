@@ -54,7 +54,7 @@ func TestPlanSaysWhatMachinesLack(t *testing.T) {
 			all + "lack ssh, so backups there cannot use an SFTP store. Install it with the system's package manager.",
 			all + "keep no mirrored volumes, for lack of qemu-storage-daemon, nbdfuse. Install the system's packages of these programs.",
 		}},
-		"Raspberry Pi OS": {"lacks btf\nlacks memory-controller\ncmdline /boot/firmware/cmdline.txt", []string{
+		"Raspberry Pi OS": {"lacks memory-controller\ncmdline /boot/firmware/cmdline.txt", []string{
 			all + "enforce no memory limits, because the kernel's memory controller is off. Add cgroup_enable=memory to the one line of /boot/firmware/cmdline.txt, and reboot.",
 		}},
 		"a small kernel": {"lacks memory-controller\nlacks wireguard\nlacks /dev/fuse", []string{
@@ -73,19 +73,10 @@ func TestPlanSaysWhatMachinesLack(t *testing.T) {
 	}
 }
 
-// Before 0.6, orch has no command that tries its programs, and needs the kernel's BTF.
-func TestOlderPackage(t *testing.T) {
-	for more, want := range map[string]string{
-		"":          "orch 0.5 cannot test its eBPF programs beforehand. If a kernel refuses them, that machine fails when it joins.",
-		"lacks btf": "root@n1: its kernel has no BTF, without which orch 0.5 does not run: give a package of 0.6 or newer, after `orch cluster upgrade` if there is a cluster",
-	} {
-		if diff := cmp.Diff([]string{want}, notesOf(t, "0.5", more)); diff != "" {
-			t.Error(diff)
-		}
-	}
-	old := []packages.File{{Format: packages.Deb, Arch: "amd64", Version: "0.5"}}
-	if got := outcome(situation{machines: []*machine{fresh(t, 1, "")}, offered: old}); strings.Contains(got, "  test orch's") {
-		t.Errorf("the plan runs a command that the package lacks:\n%s", got)
+func TestOlderPackageIsRefused(t *testing.T) {
+	want := "root@n1: orch 0.5 is too old to be set up over ssh: give a package of 0.6.0 or newer, after `orch cluster upgrade` if there is a cluster"
+	if diff := cmp.Diff([]string{want}, notesOf(t, "0.5", "")); diff != "" {
+		t.Error(diff)
 	}
 }
 
@@ -104,7 +95,7 @@ func TestLookAtKernel(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for what, path := range map[string]string{kernelBTF: "/sys/kernel/btf/vmlinux", "/dev/fuse": "/dev/fuse", "/dev/loop-control": "/dev/loop-control"} {
+	for what, path := range map[string]string{"/dev/fuse": "/dev/fuse", "/dev/loop-control": "/dev/loop-control"} {
 		if _, err := os.Stat(path); f.kernelLacks(what) != (err != nil) {
 			t.Errorf("the script says that the kernel lacks %q, but looking at %s gives: %v", f.KernelLacks, path, err)
 		}

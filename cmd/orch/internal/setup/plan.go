@@ -155,14 +155,14 @@ func (p *plan) addSoftware(c *change, offered []packages.File) error {
 	switch {
 	case err != nil:
 		return err
-	case older(file.Version, 0, 3):
-		return fmt.Errorf("orch %s is too old to be set up over ssh: give a package of 0.3 or newer, after `orch cluster upgrade` if there is a cluster", file.Version)
+	case older(file.Version, 0, 6):
+		return fmt.Errorf("orch %s is too old to be set up over ssh: give a package of 0.6.0 or newer, after `orch cluster upgrade` if there is a cluster", file.Version)
 	case !file.Holds(f.Version):
 		c.steps = append(c.steps, step{title: "install " + file.Name, install: file})
 	}
-	if err := p.tryPrograms(c, file); err != nil {
-		return err
-	}
+	// All machines finish their steps before the first one creates the cluster or joins it, so a kernel that refuses
+	// the programs leaves the cluster as it was.
+	c.steps = append(c.steps, step{title: "test orch's eBPF programs", script: "orch try-programs"})
 	p.fitMemory(c)
 	c.steps = append(c.steps, step{title: "start orch", script: startScript("orch")})
 	if names := f.mirrorPackages(); len(names) > 0 { // last, because a failure may leave the package manager unusable
@@ -172,20 +172,6 @@ func (p *plan) addSoftware(c *change, offered []packages.File) error {
 		if version := p.changes[0].node.Info.OrchVersion; !file.Holds(version) {
 			p.note("The cluster runs orch %s, and the package has %s: `orch cluster upgrade` brings all nodes to one version.", version, file.Version)
 		}
-	}
-	return nil
-}
-
-// tryPrograms adds the step that loads the eBPF programs once. All machines finish their steps before the first one
-// creates the cluster or joins it, so a kernel that refuses the programs leaves the cluster as it was.
-func (p *plan) tryPrograms(c *change, file *packages.File) error {
-	switch {
-	case !older(file.Version, 0, 6):
-		c.steps = append(c.steps, step{title: "test orch's eBPF programs", script: "orch try-programs"})
-	case c.facts.kernelLacks(kernelBTF):
-		return fmt.Errorf("its kernel has no BTF, without which orch %s does not run: give a package of 0.6 or newer, after `orch cluster upgrade` if there is a cluster", file.Version)
-	default:
-		p.note("orch %s cannot test its eBPF programs beforehand. If a kernel refuses them, that machine fails when it joins.", file.Version)
 	}
 	return nil
 }
