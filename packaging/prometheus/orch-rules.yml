@@ -11,7 +11,7 @@ groups:
       - record: orch:no_leader
         expr: |
           (count by (job) (up{job=~"orch.*"}) or orch:no_leader and on (job) last_over_time(up{job=~"orch.*"}[15m]))
-          unless on (job) (orch_cluster_has_leader == 1 or orch_raft_state{state="leader"} == 1)
+          unless on (job) orch_cluster_has_leader == 1
       # Without a leader, each manager tells what it reaches itself, and the best news counts.
       - record: orch:witness
         expr: orch:newest_manager or orch_cluster_index and on (job) orch:no_leader

@@ -21,7 +21,7 @@ const (
 )
 
 // Echo sends datagrams to a node's gossip address until one is answered, or ctx ends. Unlike Ping, it accepts an answer
-// from any distance. A node without api.FeaturePathTests does not answer.
+// from any distance.
 func (m *Members) Echo(ctx context.Context, id api.NodeID, addr netip.AddrPort) error {
 	list := m.list.Load()
 	if list == nil {

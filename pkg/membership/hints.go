@@ -21,7 +21,7 @@ func (m *Members) Broadcast(task api.TaskID) {
 	m.hints.queue.QueueBroadcast(broadcast(msg))
 }
 
-// Remind repeats a Broadcast. No node passes the reminder on, and older versions ignore it.
+// Remind repeats a Broadcast. No node passes the reminder on.
 func (m *Members) Remind(task api.TaskID) { m.sendToAll(append([]byte{reminderKind}, task...)) }
 
 // Hints delivers each task whose endpoint died, as reported by the task's node: once, and again
@@ -30,7 +30,7 @@ func (m *Members) Remind(task api.TaskID) { m.sendToAll(append([]byte{reminderKi
 func (m *Members) Hints() <-chan api.TaskID { return m.hints.out }
 
 // AnnounceHalt tells every other live node that a task on this node is stopping. Delivery is not guaranteed, and no
-// node passes the message on. A node without api.FeatureHaltHints ignores it.
+// node passes the message on.
 func (m *Members) AnnounceHalt(task api.TaskID) { m.sendToAll(append([]byte{haltKind}, task...)) }
 
 // Halts delivers the task of each AnnounceHalt of another node. A reader that is more than hintsWaiting behind misses

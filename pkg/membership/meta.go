@@ -18,7 +18,7 @@ type meta struct {
 	emptied bool // see SetEmptied
 }
 
-// emptiedSuffix follows the address. While it does, version 0.5 and older find no address.
+// emptiedSuffix follows the address.
 const emptiedSuffix = " emptied"
 
 func (m meta) encode() []byte {

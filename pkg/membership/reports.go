@@ -15,7 +15,7 @@ const (
 )
 
 // SendReport sends a message about floating addresses to every other live node, as one encrypted datagram each.
-// Delivery is not guaranteed. Versions without floating addresses ignore the message.
+// Delivery is not guaranteed.
 func (m *Members) SendReport(report []byte) { m.sendToAll(append([]byte{reportKind}, report...)) }
 
 // Reports delivers the messages of other nodes' SendReport. A reader that is more than reportsWaiting behind misses

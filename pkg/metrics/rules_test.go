@@ -197,11 +197,6 @@ var faults = []fault{
 			s.unreachable(name)
 		}
 	}},
-	{name: "managers of an older version", change: func(s samples) {
-		clear(s)
-		s.on(everyone, "up", "", "1")
-		s.on("n1", "orch_raft_state", `state="leader"`, "1")
-	}},
 	{name: "firewall", want: "OrchNodeNotScraped:n4", change: func(s samples) { s.unreachable("n4") }},
 	{name: "a removed node is still in an old list", change: func(s samples) { s.on("n9", "up", "", "0") }},
 	{name: "engine", want: "OrchEngineSilent:n4", change: func(s samples) { s.on(managers, "orch_engine_up", `hostname="n4"`, "0") }},

@@ -40,7 +40,7 @@ func (s Sources) serveTargets(w http.ResponseWriter, _ *http.Request) {
 
 // scrapeAddr returns where a client of this node finds the metrics of n.
 func (s Sources) scrapeAddr(n namedNode) (addr netip.AddrPort, ok bool) {
-	if n.MetricsAddr == "" { // an older version
+	if n.MetricsAddr == "" { // not reported yet, as during the start of its daemon
 		return netip.AddrPortFrom(n.Addr, api.MetricsPort), true
 	}
 	addr, err := netip.ParseAddrPort(n.MetricsAddr)

@@ -27,8 +27,8 @@ func hasAddress(view *api.Snapshot, local []netip.Prefix, p api.Port) bool {
 	return false
 }
 
-// AbsentHostIPs returns the addresses of the ports that no machine has, sorted. It returns none while a node reports
-// no addresses, as older versions do: that node may have them. No node reports link-local addresses.
+// AbsentHostIPs returns the addresses of the ports that no machine has, sorted. It returns none while a node has
+// reported no addresses: that node may have them. No node reports link-local addresses.
 func AbsentHostIPs(view *api.Snapshot, ports []api.Port) (absent []netip.Addr) {
 	for _, p := range ports {
 		if !hasAddress(view, nil, p) && !p.OnlyAt().IsLinkLocalUnicast() {

@@ -114,8 +114,7 @@ func restarts(svc *api.Service, t *api.Task) bool {
 }
 
 // holdsRequests reports whether requests wait although no successor is on its way: for the first task of a slot, for a
-// task whose machine may return, and for a task that refuses them or drains during an update. An older leader does not
-// say whether a draining task is followed.
+// task whose machine may return, and for a task that refuses them or drains during an update.
 func holdsRequests(view *api.Snapshot, svc *api.Service, tasks []*api.Task) bool {
 	return slices.ContainsFunc(tasks, func(t *api.Task) bool {
 		switch {

@@ -113,7 +113,7 @@ func TestWaitOrRefuse(t *testing.T) {
 		{"a task that was scaled away is the last", oneReplica(oldTask(draining)), nil, "old old old -"},
 		{"only the followed task is known to serve", oneReplica(oldTask(draining, followed), newTask(draining)), nil, "old old old waits"},
 		{"a rollback is about to create the successor", oneReplica(oldTask(in(api.TaskFailed), removed, followed)), nil, allWait},
-		{"an update under an older leader", oneReplica(oldTask(draining)),
+		{"a task drains during an update, and is not followed", oneReplica(oldTask(draining)),
 			func(snap *api.Snapshot) { snap.Services["web"].Update = &api.UpdateStatus{State: api.UpdateRunning} }, "old old old waits"},
 		{"the end is reported", oneReplica(oldTask(draining, followed, closed, in(api.TaskShutdown))), nil, allWait},
 		{"the successor waits for its mirror", oneReplica(stopped(), newTask(successor, pendingFor(api.ReasonWaiting))), nil, "waits refused waits waits"},

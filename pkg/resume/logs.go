@@ -9,13 +9,9 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-const (
-	// maxPositions keeps a request below the size limit for viewers. The output of further tasks is sent again,
-	// and dropped here.
-	maxPositions = 500
-	// Skew covers the differences between the nodes' clocks and delays, where one time stands for all tasks.
-	Skew = 10 * time.Second
-)
+// maxPositions keeps a request below the size limit for viewers. The output of further tasks is sent again,
+// and dropped here.
+const maxPositions = 500
 
 // Logs passes each chunk of a log to each exactly once, also if the stream breaks. open requests the log with the
 // given options. waiting is Policy.Waiting.
@@ -46,7 +42,6 @@ type positions map[api.TaskID]*Position
 // rest rewinds all positions, and returns the options that ask for the rest of the log.
 func (all positions) rest(options api.LogOptions, elapsed time.Duration) api.LogOptions {
 	options.Resume = &api.LogResume{Tail: options.Tail, Since: options.Since, Elapsed: elapsed, Tasks: make(map[api.TaskID]time.Time)}
-	var first, newest time.Time
 	newestFirst := func(a, b api.TaskID) int { return all[b].newest.Compare(all[a].newest) }
 	for i, id := range slices.SortedFunc(maps.Keys(all), newestFirst) {
 		from := all[id].Rewind()
@@ -56,12 +51,6 @@ func (all positions) rest(options api.LogOptions, elapsed time.Duration) api.Log
 		if i < maxPositions {
 			options.Resume.Tasks[id] = from
 		}
-		if newest = later(newest, all[id].newest); i == 0 || all[id].first.Before(first) {
-			first = all[id].first
-		}
-	}
-	if !newest.IsZero() { // for older managers, which ignore Resume
-		options.Since, options.Tail = later(first, newest.Add(-Skew)), 0
 	}
 	return options
 }

@@ -2,9 +2,7 @@ package resume
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -26,7 +24,8 @@ func chunk(task api.TaskID, second float64, text string) api.LogChunk {
 
 // written has equal times, equal lines, a long line in parts, standard error out of order, and a node whose clock
 // is behind.
-func written(behind float64) []api.LogChunk {
+func written() []api.LogChunk {
+	const behind = 3600 // seconds
 	stderr := func(c api.LogChunk) api.LogChunk { c.Stderr = true; return c }
 	return []api.LogChunk{
 		chunk("a", -behind, "first\n"), chunk("a", 1, "x\n"), chunk("a", 1, "x\n"), chunk("a", 1, "y\n"), chunk("b", 2-behind, "late\n"),
@@ -35,43 +34,40 @@ func written(behind float64) []api.LogChunk {
 	}
 }
 
-// A log that breaks after any chunk, also while it repeats earlier ones, has every chunk once. Older managers know
-// only one time for all tasks, which covers a small difference between clocks.
+// A log that breaks after any chunk, also while it repeats earlier ones, has every chunk once.
 func TestLogsContinue(t *testing.T) {
-	for name, older := range map[string]bool{"this version": false, "older manager": true} {
-		all := written(map[bool]float64{false: 3600, true: 3}[older])
-		for breakAt := range all {
-			t.Run(fmt.Sprint(name, " ", breakAt), func(t *testing.T) {
-				for again := range all {
-					synctest.Test(t, func(t *testing.T) {
-						limits := []int{breakAt, again, len(all)}
-						open := func(_ context.Context, options api.LogOptions, each func(*api.LogChunk) error) error {
-							left := limits[0]
-							limits = limits[1:]
-							for _, c := range all {
-								since := options.Since
-								if r := options.Resume; r != nil && !older {
-									since = later(r.Since, r.Tasks[c.TaskID])
-								}
-								if c.At.Before(since) {
-									continue
-								}
-								if left--; left < 0 {
-									return errGone
-								}
-								_ = each(&c)
+	all := written()
+	for breakAt := range all {
+		t.Run(fmt.Sprint(breakAt), func(t *testing.T) {
+			for again := range all {
+				synctest.Test(t, func(t *testing.T) {
+					limits := []int{breakAt, again, len(all)}
+					open := func(_ context.Context, options api.LogOptions, each func(*api.LogChunk) error) error {
+						left := limits[0]
+						limits = limits[1:]
+						for _, c := range all {
+							since := options.Since
+							if r := options.Resume; r != nil {
+								since = later(r.Since, r.Tasks[c.TaskID])
 							}
-							return nil
+							if c.At.Before(since) {
+								continue
+							}
+							if left--; left < 0 {
+								return errGone
+							}
+							_ = each(&c)
 						}
-						var got []api.LogChunk
-						err := Logs(t.Context(), api.LogOptions{Follow: true}, nil, open, func(c *api.LogChunk) error { got = append(got, *c); return nil })
-						if diff := cmp.Diff(all, got); diff != "" || err != nil {
-							t.Errorf("second break at %d: %v (-want +got):\n%s", again, err, diff)
-						}
-					})
-				}
-			})
-		}
+						return nil
+					}
+					var got []api.LogChunk
+					err := Logs(t.Context(), api.LogOptions{Follow: true}, nil, open, func(c *api.LogChunk) error { got = append(got, *c); return nil })
+					if diff := cmp.Diff(all, got); diff != "" || err != nil {
+						t.Errorf("second break at %d: %v (-want +got):\n%s", again, err, diff)
+					}
+				})
+			}
+		})
 	}
 }
 
@@ -86,19 +82,5 @@ func TestTailWithinEqualTimes(t *testing.T) {
 	fresh := slices.DeleteFunc(slices.Clone(all), func(c api.LogChunk) bool { return !p.Advance(&c) })
 	if diff := cmp.Diff(all[3:], fresh); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
-	}
-}
-
-// Older nodes send no times. Their output continues from the moment of its last chunk.
-func TestLogsWithoutTimes(t *testing.T) {
-	var asked []api.LogOptions
-	err := Logs(t.Context(), api.LogOptions{Follow: true, Tail: 9}, nil, func(_ context.Context, options api.LogOptions, each func(*api.LogChunk) error) error {
-		if asked = append(asked, options); len(asked) == 1 {
-			return errors.Join(each(&api.LogChunk{Data: []byte("one\n")}), io.ErrUnexpectedEOF)
-		}
-		return nil
-	}, func(*api.LogChunk) error { return nil })
-	if err != nil || len(asked) != 2 || asked[1].Since.IsZero() || asked[1].Tail != 0 {
-		t.Errorf("%v, asked for %+v", err, asked)
 	}
 }

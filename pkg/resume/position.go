@@ -30,11 +30,7 @@ type mark struct {
 
 // Advance reports whether a chunk is new, and moves the position behind it.
 func (p *Position) Advance(chunk *api.LogChunk) bool {
-	if chunk.At.IsZero() {
-		if !chunk.Stderr { // from an older node; a manager's notices are on standard error
-			p.first = time.Now()
-			p.newest = p.first
-		}
+	if chunk.At.IsZero() { // such as a manager's notice
 		return true
 	}
 	m, sum := &p.stdout, crc32.ChecksumIEEE(chunk.Data)

@@ -75,17 +75,11 @@ func (f *feed) start() *feedRun {
 	}
 	go func() {
 		defer cancel()
-		follow := func(read api.Read) error {
-			req := &api.EventsRequest{Since: time.Now().Add(-api.MaxHistory)}
-			return rpc.Follow(rpc.WithRead(ctx, read), f.client, api.CallEvents, req, func(m *api.Events) error {
-				add(m.Events, nil)
-				return nil
-			})
-		}
-		err := follow(api.ReadStale)
-		if api.CodeOf(err) == api.CodeInvalid { // managers of older versions leave events to the leader
-			err = follow(api.ReadLeased)
-		}
+		req := &api.EventsRequest{Since: time.Now().Add(-api.MaxHistory)}
+		err := rpc.Follow(rpc.WithRead(ctx, api.ReadStale), f.client, api.CallEvents, req, func(m *api.Events) error {
+			add(m.Events, nil)
+			return nil
+		})
 		add(nil, cmp.Or(err, errors.New("the manager has ended the stream of events")))
 	}()
 	return run

@@ -6,7 +6,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// routes returns the host names of all services. Managers of older versions know none.
+// routes returns the host names of all services.
 func (v *visit) routes() ([]api.RouteEntry, error) {
 	list, err := ask(v, api.CallRoutes, &api.RoutesRequest{})
 	if err != nil {

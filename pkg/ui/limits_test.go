@@ -80,8 +80,7 @@ func TestSources(t *testing.T) {
 	}
 }
 
-// Views share one stream of events, a user's views are limited, and a lost stream is replaced. The
-// manager is of an older version: it knows few procedures, and refuses a stale read of events.
+// Views share one stream of events, a user's views are limited, and a lost stream is replaced.
 func TestViews(t *testing.T) {
 	var streams atomic.Int32
 	mux, lose, log := rpc.NewMux(), make(chan struct{}), slog.New(slog.DiscardHandler)
@@ -99,19 +98,11 @@ func TestViews(t *testing.T) {
 		}
 		return errors.New("lost")
 	})
-	older := rpc.NewMux()
-	older.HandlePrefix("/orch.cluster/", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == api.CallEvents.Path && rpc.ReadOf(r) == api.ReadStale {
-			rpc.WriteError(w, r, api.Errorf(api.CodeInvalid, "leave out --stale"))
-		} else {
-			mux.ServeHTTP(w, r)
-		}
-	}))
 	socket := filepath.Join(t.TempDir(), "socket")
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	running.Go(func() {
-		_ = rpc.NewServer(older, &rpc.Security{Now: time.Now}, log).ServeLocal(t.Context(), socket, "no such group")
+		_ = rpc.NewServer(mux, &rpc.Security{Now: time.Now}, log).ServeLocal(t.Context(), socket, "no such group")
 	})
 	session := NewLoopback(Visitor{Name: "vera", Role: api.UserViewer})
 	page := &Server{Client: rpc.NewLocalClient(socket), Sessions: session, Log: log}

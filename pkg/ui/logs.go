@@ -28,6 +28,8 @@ const (
 	maxLines  = 2000
 	// maxMarks limits the marked occurrences in a line: a single letter would have thousands.
 	maxMarks = 10
+	// clockSkew covers the differences between the nodes' clocks and delays, where one time stands for all tasks.
+	clockSkew = 10 * time.Second
 	// logColours is the number of colours for tasks in page.css.
 	logColours = 6
 )
@@ -121,7 +123,7 @@ func (f *logFilter) read(ctx context.Context, client *rpc.Client, each func(logL
 		options.Tail = searchLines
 	}
 	if !f.after.IsZero() {
-		options.Since = f.after.Add(-resume.Skew) // the browser drops the lines that it has
+		options.Since = f.after.Add(-clockSkew) // the browser drops the lines that it has
 	}
 	split := &lineSplitter{show: f.show, search: searchFor(f.search), each: each, begun: make(map[lineSource]*api.LogChunk)}
 	defer split.flush()

@@ -55,7 +55,7 @@ func (v *visit) checkImages(stack string, rows []*releaseRow) {
 	}
 }
 
-// releasesOf returns the latest releases that have changed a service. Managers of older versions know none.
+// releasesOf returns the latest releases that have changed a service.
 func (v *visit) releasesOf(s *api.ServiceEntry) []*releaseRow {
 	if s.Stack == "" {
 		return nil

@@ -19,7 +19,7 @@ type riskList struct {
 
 // risks returns nil for a cluster of one machine, and while there is no forecast.
 func (v *visit) risks() *riskList {
-	report, _ := lately(v, api.CallRisks, &api.RisksRequest{Glance: true}, usageAge) // an older manager has none
+	report, _ := lately(v, api.CallRisks, &api.RisksRequest{Glance: true}, usageAge)
 	list := &riskList{Summary: overview.RiskSummary(report), Rows: overview.OpenRisks(report)}
 	switch {
 	case list.Summary == "":

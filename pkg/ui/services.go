@@ -93,7 +93,7 @@ func serviceView(v *visit) (string, any, error) {
 	}
 	name := s.Spec.Name
 	tasks, err := v.taskTables(&api.TasksRequest{Service: string(s.ID)})
-	volumes, _ := v.volumes(func(e *api.VolumeEntry) bool { return slices.Contains(e.UsedBy, name) }) // older managers know none
+	volumes, _ := v.volumes(func(e *api.VolumeEntry) bool { return slices.Contains(e.UsedBy, name) }) // the page is useful without them
 	v.addSizes(volumes)
 	routes, figures := v.routesOf(name), serviceFigures(&s.Spec)
 	if len(routes) > 0 {

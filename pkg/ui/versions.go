@@ -24,7 +24,7 @@ func (v *visit) pastVersions(s *api.ServiceEntry, span time.Duration) (versions 
 	for _, series := range slices.Backward(history.Series) {
 		points := series.Points
 		failed := errorsFigure.draw(points, axis)
-		if series.Version == 0 || failed.Mean == "" { // older managers know no versions
+		if failed.Mean == "" {
 			continue
 		}
 		versions = append(versions, pastVersion{

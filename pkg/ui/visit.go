@@ -78,7 +78,7 @@ func (v *visit) render(of view) (message, error) {
 	return m, err
 }
 
-// loadCluster gets what all views need. Managers of older versions do not know the load.
+// loadCluster gets what all views need. Views work without the load.
 func (v *visit) loadCluster() error {
 	nodes, err := ask(v, api.CallNodes, &api.NodesRequest{})
 	if err != nil {

@@ -33,8 +33,7 @@ func (n onNode) Layer(ctx context.Context, id string, layer int, offset int64) (
 }
 
 // Every engine copies an image from every other one, whichever store they have. All call it
-// by one ID: the digest of the configuration that is sent, which nodes of older versions
-// verify.
+// by one ID: the digest of the configuration that is sent, which the receiver verifies.
 func TestCopyBetweenEngines(t *testing.T) {
 	hosts := strings.Split(os.Getenv(enginesVariable), ",")
 	if len(hosts) < 2 {
