@@ -12,9 +12,6 @@ import (
 	"github.com/orch-dev/orch/pkg/nameserver"
 )
 
-// nameServer is the address at which the probe answers its tasks.
-const nameServer = "127.0.0.1:53"
-
 func namesDir(dir string) string { return filepath.Join(dir, "names") }
 
 // openNetwork opens the probe's data plane, and the daemon's side of its name server.
