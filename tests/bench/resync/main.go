@@ -1,5 +1,5 @@
 // Command resync measures how soon a mirror's second copy is current again, and what the marks cost in speed. The joins
-// run on a lab with real daemons, and the speeds on the copies' processes alone, beside those of 0.4. It needs
+// run on a lab with real daemons, and the speeds on the copies' processes alone. It needs
 // root, a Docker Engine, and what `packaging/deps.sh bench` installs. It prints each figure next to its target, and
 // fails only if an operation does, or a copy lacks a change.
 package main
@@ -18,7 +18,6 @@ import (
 
 	"github.com/orch-dev/orch/tests/bench/figures"
 	"github.com/orch-dev/orch/tests/bench/programs"
-	"github.com/orch-dev/orch/tests/released"
 )
 
 const (
@@ -27,8 +26,7 @@ const (
 
 	orchPackage  = "github.com/orch-dev/orch/cmd/orch"
 	defaultSizes = "2000,10000"
-	// The names of the programs in the run's directory.
-	thisProgram, releasedProgram = "orch", "orch-released"
+	thisProgram  = "orch" // its name in the run's directory
 )
 
 // settings are the flags.
@@ -90,9 +88,6 @@ func run(ctx context.Context, out *figures.Report, s settings) (err error) {
 	}
 	if s.rounds <= 0 {
 		return nil
-	}
-	if err := released.Build(ctx, released.Version04, "./cmd/orch", filepath.Join(dir, releasedProgram)); err != nil {
-		return err
 	}
 	return reportSpeeds(ctx, out, dir, s.rounds)
 }

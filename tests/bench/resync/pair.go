@@ -54,8 +54,7 @@ func (p *pair) start(ctx context.Context, selfFlush bool) error {
 	if err := p.primary.Start(ctx, mirror.Config{Epoch: epoch, MountPoint: p.mountPoint, SelfFlush: selfFlush}); err != nil {
 		return err
 	}
-	status, err := p.awaitState(ctx, mirror.Alone)
-	if err != nil {
+	if err := p.awaitState(ctx, mirror.Alone); err != nil {
 		return err
 	}
 	if err := p.second.SetNote(api.MirrorCopy{ID: "bench", Epoch: epoch}); err != nil {
@@ -67,21 +66,17 @@ func (p *pair) start(ctx context.Context, selfFlush bool) error {
 	if err := p.second.Start(ctx, mirror.Config{Epoch: epoch}); err != nil {
 		return err
 	}
-	carrier := mirror.Fill
-	if status.Marks {
-		carrier = mirror.Resync
-	}
-	for _, purpose := range []mirror.Purpose{carrier, mirror.Leg} {
+	for _, purpose := range []mirror.Purpose{mirror.Resync, mirror.Leg} {
 		if err := p.link(purpose); err != nil {
 			return err
 		}
 	}
-	_, err = p.awaitState(ctx, mirror.Mirrored)
-	return err
+	return p.awaitState(ctx, mirror.Mirrored)
 }
 
 // awaitState fails if the primary's process ends first, or its link breaks.
-func (p *pair) awaitState(ctx context.Context, state mirror.State) (status mirror.Status, _ error) {
+func (p *pair) awaitState(ctx context.Context, state mirror.State) error {
+	var status mirror.Status
 	var failure error
 	err := await(ctx, fmt.Sprint("the primary is ", state), func() bool {
 		status, failure = p.primary.Status()
@@ -91,9 +86,9 @@ func (p *pair) awaitState(ctx context.Context, state mirror.State) (status mirro
 		return failure != nil || status.State == state
 	})
 	if failure != nil {
-		return status, fmt.Errorf("the mirror on %s: %w %s", p.mountPoint, failure, p.primary.Fault())
+		return fmt.Errorf("the mirror on %s: %w %s", p.mountPoint, failure, p.primary.Fault())
 	}
-	return status, err
+	return err
 }
 
 // link connects the two processes over the loopback interface.

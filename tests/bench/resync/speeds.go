@@ -18,17 +18,15 @@ import (
 	"github.com/orch-dev/orch/pkg/mirror"
 	"github.com/orch-dev/orch/tests/bench/figures"
 	"github.com/orch-dev/orch/tests/images"
-	"github.com/orch-dev/orch/tests/released"
 )
 
 // contender is a file system under the workloads.
 type contender string
 
 const (
-	plain        contender = "plain"
-	selfFlush    contender = "self"
-	alwaysFlush  contender = "always"
-	releasedSelf contender = "released"
+	plain       contender = "plain"
+	selfFlush   contender = "self"
+	alwaysFlush contender = "always"
 )
 
 // speeds has the time of each round, by workload and contender.
@@ -57,17 +55,12 @@ func reportSpeeds(ctx context.Context, out *figures.Report, dir string, rounds i
 	addFiles("`flush: self`", selfFlush, "0.5")
 	addFiles("the default", alwaysFlush, "")
 	blocks := figures.Table{{"with `flush: self`", "measured"}}
-	compared := figures.Table{{"with `flush: self`", released.Version04, "this version over that"}}
 	for _, w := range blockWorkloads {
-		rate := func(c contender) string { return figures.Number(w.amount / s[w.name][c].At(0.5).Seconds()) }
-		name := w.name + ", " + w.unit
-		blocks.Add(name, rate(selfFlush))
-		compared.Add(name, rate(releasedSelf), s.ratio(w.name, selfFlush, releasedSelf))
+		blocks.Add(w.name+", "+w.unit, figures.Number(w.amount/s[w.name][selfFlush].At(0.5).Seconds()))
 	}
 	method := fmt.Sprintf("Medians of %d interleaved rounds; both copies on one disk, and linked over loopback", rounds)
 	out.Block("flush", method, printWithTargets(out, files))
 	out.Block("speeds", method, blocks)
-	out.Print(method, compared)
 	ages := s[lossAges][selfFlush]
 	losses := figures.Table{{"with `flush: self`", "median", "longest", "about"}}
 	losses.Add("age of the oldest file that a failover loses", figures.Duration(ages.At(0.5)), figures.Duration(ages.At(1)), "1 s")
@@ -132,7 +125,7 @@ func runInside(ctx context.Context, dir string, rounds int) error {
 	return json.NewEncoder(os.Stdout).Encode(b.speeds)
 }
 
-// speedBench measures the speeds, in a directory that has both programs.
+// speedBench measures the speeds, in a directory that has the program.
 type speedBench struct {
 	worker
 	dir    string
@@ -163,15 +156,11 @@ func (b *speedBench) size() int64 { return 320*mib + int64(b.rounds)*2*stretch }
 
 // startPair mounts a new mirror for a contender. fill writes to it before that, so it leaves no marks.
 func (b *speedBench) startPair(ctx context.Context, c contender, fill func(dir string) error) error {
-	program := thisProgram
-	if c == releasedSelf {
-		program = releasedProgram
-	}
 	dir, err := os.MkdirTemp(b.dir, string(c))
 	if err != nil {
 		return err
 	}
-	p := newPair(dir, filepath.Join(b.dir, program))
+	p := newPair(dir, filepath.Join(b.dir, thisProgram))
 	b.pairs, b.mounts[c] = append(b.pairs, p), p.mountPoint
 	if err := format(ctx, p.primary, b.size()); err != nil {
 		return err
@@ -198,13 +187,10 @@ func (b *speedBench) stopPairs() (err error) {
 }
 
 func (b *speedBench) measureBlocks(ctx context.Context) error {
-	contenders := []contender{selfFlush, releasedSelf}
-	for _, c := range contenders {
-		if err := b.startPair(ctx, c, func(dir string) error { return populate(ctx, dir, b.rounds) }); err != nil {
-			return err
-		}
+	if err := b.startPair(ctx, selfFlush, func(dir string) error { return populate(ctx, dir, b.rounds) }); err != nil {
+		return err
 	}
-	return b.interleave(ctx, blockWorkloads, contenders)
+	return b.interleave(ctx, blockWorkloads, []contender{selfFlush})
 }
 
 // measureFiles has plain XFS on a loop device too, so that its flush waits for no other files of the machine.

@@ -28,7 +28,7 @@ type workload struct {
 
 const logCommits = 256
 
-// blockWorkloads run beside version 0.4, which keeps no marks.
+// blockWorkloads run on a mirror with `flush: self`.
 var blockWorkloads = []workload{
 	{"commits", "a second", logCommits, (*worker).commit},
 	{"bulk writes", "MiB/s", stretch / mib, (*worker).writeBulk},
