@@ -32,14 +32,14 @@ type primary struct {
 	device           string // the loop device
 
 	findings findings
-	joining  sync.Mutex // held by a join for as long as it uses the tokens, or QEMU's job
+	joining  sync.Mutex // held by a join for as long as it uses the tokens
 	trimming sync.Mutex
 	upkeep   sync.WaitGroup // the goroutines that look at the mount point until the unmount begins
 
 	// process.mu guards these.
 	endJoin    context.CancelCauseFunc // nil: the epoch has no join
 	endProbe   context.CancelFunc      // nil: the epoch has no probe
-	current    *pair                   // nil unless the state is Mirrored, by a Resync
+	current    *pair                   // nil unless the state is Mirrored
 	stateSince time.Time
 }
 

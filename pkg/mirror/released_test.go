@@ -1,7 +1,8 @@
 package mirror
 
 import (
-	"net"
+	"crypto/sha256"
+	"io"
 	"os"
 	"path/filepath"
 	"testing"
@@ -117,17 +118,21 @@ func TestReleasedCopies(t *testing.T) {
 
 func checkEqual(t *testing.T, primary, second *Volume) {
 	t.Helper()
-	near, far := net.Pipe()
-	served := make(chan error, 1)
-	go func() {
-		defer far.Close()
-		served <- second.ServeSums(far)
-	}()
-	if equal, err := primary.Compare(t.Context(), near); !equal || err != nil {
-		t.Errorf("the copies are equal: %v; error: %v", equal, err)
+	if digestOf(t, primary) != digestOf(t, second) {
+		t.Errorf("%s and %s differ", primary.image(), second.image())
 	}
-	near.Close()
-	if err := <-served; err != nil {
-		t.Error(err)
+}
+
+func digestOf(t *testing.T, v *Volume) string {
+	t.Helper()
+	image, err := os.Open(v.image())
+	if err != nil {
+		t.Fatal(err)
 	}
+	defer image.Close()
+	sum := sha256.New()
+	if _, err := io.Copy(sum, image); err != nil {
+		t.Fatal(err)
+	}
+	return string(sum.Sum(nil))
 }

@@ -7,13 +7,13 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// MirrorHealth is the part of a MirrorStatus that version 0.4 does not know. It has a record of its own, because a
-// leader cannot replace a record with unknown fields.
+// MirrorHealth is the part of a MirrorStatus that is stored in HealthRecords.
 type MirrorHealth struct {
 	Damage MirrorDamage `json:",omitzero"`
 	// Hangs: the primary's disk finishes no request.
 	Hangs bool `json:",omitempty"`
 	// MustRemount: the primary's process is from version 0.4, and cannot grow while it is mounted.
+	// Only daemons up to 0.6 report it. A later one asks for a new mount by itself.
 	MustRemount bool          `json:",omitempty"`
 	Cramped     MirrorCramped `json:",omitzero"`
 }

@@ -22,7 +22,6 @@ func TestPhaseOf(t *testing.T) {
 		{PhaseSwitching, true, func(m *api.Mirror, _ *api.Node) { m.Order = api.MirrorLeave }},
 		{PhaseReplacing, true, func(m *api.Mirror, _ *api.Node) { m.Order = api.MirrorUnfold }},
 		{PhaseFailed, true, func(m *api.Mirror, _ *api.Node) { fail(m) }},
-		{PhaseOutdated, true, func(_ *api.Mirror, n *api.Node) { n.Info.Features = nil }},
 		{PhaseLost, true, func(m *api.Mirror, n *api.Node) { fail(m); n.State = api.NodeDown }},
 		{PhaseLost, false, func(m *api.Mirror, _ *api.Node) { m.Primary.Node, m.Current = "removed", false }},
 		{PhaseNew, false, func(m *api.Mirror, n *api.Node) { m.Made, m.Current, n.State = false, false, api.NodeDown }},
@@ -31,7 +30,7 @@ func TestPhaseOf(t *testing.T) {
 	} {
 		snap := &api.Snapshot{Cluster: &api.Cluster{}, Nodes: map[api.NodeID]*api.Node{}}
 		for _, id := range []api.NodeID{"a", "b"} {
-			snap.Nodes[id] = &api.Node{ID: id, State: api.NodeReady, Info: api.NodeInfo{}.WithFeatures()}
+			snap.Nodes[id] = &api.Node{ID: id, State: api.NodeReady}
 		}
 		spec := api.MirrorSpec{Volume: "data", Size: 1 << 30}
 		m := &api.Mirror{MirrorSpec: spec, Mounted: spec, Made: true, Current: true, Primary: api.MirrorSide{Node: "a"}, Second: api.MirrorSide{Node: "b"}}

@@ -21,7 +21,7 @@ type Proposal struct {
 	Copy    api.MirrorCopy `json:",omitzero"`  // with ShowCopy and Rejoin
 	Status  MirrorStatus   `json:",omitzero"`  // with Report
 	// Plain is the generation in the stamp of the plain volume from which the first copy was made; zero if that had no
-	// stamp. It counts only with the first Mount. An older node sends none.
+	// stamp. It counts only with the first Mount.
 	Plain *api.Generation `json:",omitempty"`
 }
 

@@ -21,8 +21,6 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/lab"
-	"github.com/orch-dev/orch/pkg/mirror"
-	"github.com/orch-dev/orch/tests/released"
 )
 
 func needMirrorCases(t *testing.T) {
@@ -111,61 +109,6 @@ func (m *mirrored) rejoins(t *testing.T, primary, second string) {
 	m.awaitSides(t, primary, second)
 	m.replicates(t, primary, second)
 	m.writes(t)
-}
-
-// The mirrors of version 0.4 go on through an upgrade. Processes of both versions fill each other's copies.
-func TestMirrorFrom04(t *testing.T) {
-	needMirrorCases(t)
-	needMirrors(t)
-	program := filepath.Join(t.TempDir(), "orch")
-	buildReleased(t, released.Version04, program)
-	options := lab.Options{Nodes: 3, Binary: program, Lease: time.Minute}
-	install := makeUpgradable(t, &options)
-	m := newMirrorCase(t, options)
-	m.deployWithNote(t)
-	first, second := m.sides(t)
-	task := m.server(t)
-	upgrade := func(node string) {
-		t.Helper()
-		install(node, orchProgram)
-		m.stopAndStart(t, node, thisVersion)
-		m.writes(t)
-	}
-	switchTo := func(primary, second string) {
-		t.Helper()
-		before := m.count(t).Done
-		m.run(t, "n1", "volume", "move", "--yes", firstVolume, "--node", primary)
-		m.goesOn(t, before)
-		m.awaitSides(t, primary, second)
-		m.replicates(t, primary, second)
-	}
-
-	upgrade("n1")
-	upgrade(second)
-	m.replicates(t, first, second)
-	m.rejoins(t, first, second) // an old primary fills a new second
-	m.stillHas(t, task)
-	switchTo(second, first) // a new primary fills an old second
-	switchTo(first, second)
-
-	task = m.server(t)
-	upgrade(first)
-	m.rejoins(t, first, second) // a new daemon steers the old process
-	m.stillHas(t, task)
-	m.env = append(m.env, "SIZE=400m")
-	says(t, m.deploys(t), []string{"its tasks restart"}) // that process cannot grow
-	m.isReplaced(t, task)
-	m.awaitSides(t, first, second)
-	switchTo(second, first)
-	tokens := func(node string) mirror.Tokens {
-		return (&mirror.Host{StateDir: m.images(node)}).Volume(firstVolume).Tokens()
-	}
-	await(t, patience, "the copies share a token", func() error {
-		if a, b := tokens(first), tokens(second); !a.Match(b) {
-			return fmt.Errorf("they have %+v and %+v", a, b)
-		}
-		return nil
-	})
 }
 
 // replicates checks that the second copy's image has a write when that returns.

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"path"
@@ -106,7 +105,7 @@ func (p *mirrorProcess) join(epoch uint64) {
 	if !p.sleep(p.ctx, time.Millisecond) || !goesOn() {
 		return
 	}
-	if p.peer = p.mirrors.seconds[cmp.Or(p.links[mirror.Resync], p.links[mirror.Fill])]; p.peer == nil || p.peer != p.mirrors.seconds[p.links[mirror.Leg]] {
+	if p.peer = p.mirrors.seconds[p.links[mirror.Resync]]; p.peer == nil || p.peer != p.mirrors.seconds[p.links[mirror.Leg]] {
 		p.breakLink()
 		return
 	}
@@ -121,9 +120,21 @@ func (p *mirrorProcess) join(epoch uint64) {
 	p.happened("%v has filled the copy on %v", p, p.peer.machine)
 	p.replicate()
 	p.status.State, p.waits = mirror.Mirrored, true
-	if p.links[mirror.Resync] != "" {
-		shared := mirror.Tokens{Held: mirror.Token{Count: uint64(p.mirrors.connections), Random: 1}}
-		p.own.tokens, p.peer.own.tokens = shared, shared
+	p.status.ComparesItself = true
+	shared := mirror.Tokens{Held: mirror.Token{Count: uint64(p.mirrors.connections), Random: 1}}
+	p.own.tokens, p.peer.own.tokens = shared, shared
+}
+
+// compare takes time, and finds a difference only in a drill: the watcher of mirrors compares the copies itself.
+func (p *mirrorProcess) compare(epoch uint64) {
+	p.sleep(p.ctx, p.dice.between("compare "+p.name, 50*time.Millisecond, passTime))
+	p.status.Comparing = false
+	if !p.runs() || p.status.Epoch != epoch || !p.linked() {
+		return
+	}
+	p.status.Findings.Compared = time.Now().UTC()
+	if p.mirrors.differ {
+		p.status.Findings.Differed.At = time.Now().UTC()
 	}
 }
 
@@ -148,10 +159,7 @@ func (c copyClient) Start(_ context.Context, cfg mirror.Config) error {
 			return fmt.Errorf("mount %s: %w", cfg.MountPoint, os.ErrNotExist)
 		}
 		p := &mirrorProcess{machine: c.machine, name: c.name, own: own, links: map[mirror.Purpose]string{}}
-		own.process, p.status = p, mirror.Status{State: mirror.Alone, Epoch: cfg.Epoch, Marks: !c.old, Size: own.size}
-		if !p.status.Marks {
-			own.tokens = mirror.Tokens{}
-		}
+		own.process, p.status = p, mirror.Status{State: mirror.Alone, Epoch: cfg.Epoch, Marks: true, Size: own.size}
 		c.happened("%v starts in epoch %d, at %q", p, cfg.Epoch, cfg.MountPoint)
 		if cfg.MountPoint == "" {
 			c.dropContent(c.name, own)
@@ -235,8 +243,19 @@ func (c copyClient) Grow() error {
 	})
 }
 
-// BeginComparison is never called, because no link of the model compares by itself.
-func (copyClient) BeginComparison() error { return errors.ErrUnsupported }
+func (c copyClient) BeginComparison() error {
+	return c.request(func(p *mirrorProcess) error {
+		if p.status.State != mirror.Mirrored {
+			return fmt.Errorf("the mirror is %s", p.status.State)
+		}
+		if !p.status.Comparing {
+			p.status.Comparing = true
+			epoch := p.status.Epoch
+			c.spawn(func() { p.compare(epoch) })
+		}
+		return nil
+	})
+}
 
 func (c copyClient) Stop() error {
 	return c.request(func(p *mirrorProcess) error {
@@ -270,17 +289,6 @@ func (own *mirrorCopy) clearProcess() {
 func (c copyClient) Idle() bool {
 	defer c.enter()()
 	return c.get().process == nil
-}
-
-// Compare takes time, and finds a difference only in a drill: the watcher of mirrors compares the copies itself.
-func (c copyClient) Compare(ctx context.Context, _ io.ReadWriter) (bool, error) {
-	defer c.enter()()
-	return !c.mirrors.differ, c.toil(ctx, "compare "+c.name, passTime)
-}
-
-func (copyClient) ServeSums(conn io.ReadWriter) error {
-	_, err := io.Copy(io.Discard, conn)
-	return err
 }
 
 // mirrorConn is one end of a connection between two keepers.

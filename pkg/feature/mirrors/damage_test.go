@@ -36,7 +36,6 @@ func TestHangingDiskIsAProblem(t *testing.T) {
 	w.tells("mirror-down", "its disk on a finishes no request")
 }
 
-// A leader of version 0.4 could not replace a status with unknown fields.
 func TestHealthStaysOutOfTheStoredStatus(t *testing.T) {
 	w := newWorld(t, "data")
 	health := volume.MirrorHealth{Hangs: true, Damage: volume.MirrorDamage{DifferedFiles: "a file"}}

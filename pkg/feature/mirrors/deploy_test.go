@@ -63,17 +63,17 @@ func TestDeployNeedsNodes(t *testing.T) {
 		t.Errorf("with two managers: %v; %s", accepted, said)
 	}
 	w.set(func(n *api.Node) { n.Info.MirrorLacks = "nbdfuse" }, "a")
-	w.set(func(n *api.Node) { n.Info.Features = nil }, "c")
-	if said, accepted := w.deploy("shop_data"); accepted || !strings.Contains(said, "a lacks nbdfuse; c runs an older version") {
+	w.set(func(n *api.Node) { n.Info.MirrorLacks = "mkfs.xfs" }, "c")
+	if said, accepted := w.deploy("shop_data"); accepted || !strings.Contains(said, "a lacks nbdfuse; c lacks mkfs.xfs") {
 		t.Errorf("with one node that has the engine: %v; %s", accepted, said)
 	}
 }
 
 // No task has used the data yet, so only the node's list of volumes has it.
-func TestDataOnAnOlderNode(t *testing.T) {
+func TestDataOnANodeWithoutMirrors(t *testing.T) {
 	w := newWorld(t)
 	w.set(func(n *api.Node) {
-		n.Role, n.Info.Features, n.Info.Volumes = api.RoleWorker, nil, []string{"shop_data"}
+		n.Info.MirrorLacks, n.Info.Volumes = "nbdfuse", []string{"shop_data"}
 	}, "c")
 	if said, accepted := w.deploy("shop_data"); accepted || !strings.Contains(said, "has its data on c") {
 		t.Errorf("accepted: %v; %s", accepted, said)

@@ -11,8 +11,7 @@ import (
 // refuses to start. So its mirror writes each change of a directory at once, also with `flush: self`. For other
 // programs, that would take away most of what `self` gains.
 
-// syncedDirectories has a record for each such mirror, because nodes do not know the images of services. It is no field
-// of api.Mirror: an older leader could not change such a record, and so could not fail over.
+// syncedDirectories has a record for each such mirror, because nodes do not know the images of services.
 var syncedDirectories = api.RecordKind[struct{}]{Name: "mirror with synced directories", Shared: true}
 
 // planSyncedDirectories keeps these records in line with the mirrors' services.

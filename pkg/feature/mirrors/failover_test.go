@@ -16,10 +16,14 @@ func TestWhyNamesTheReasonOfAFailover(t *testing.T) {
 		w.lead()
 		w.does("data", "a", volume.Release)
 	}
+	storedByEarlierVersion := func(w *world) {
+		w.set(down, "a")
+		w.commit(failoverRecords.Put(w.snap, "data", &failover{Mirror: "data", Reason: "node-outdated", From: "a", To: "b", At: w.now}))
+	}
 	for want, history := range map[string]func(*world){
 		"failed over from a to b 5m ago: node a was down":                     func(w *world) { w.set(down, "a") },
 		"failed over from a to b 5m ago: node a was removed":                  func(w *world) { w.commit(nil, w.remove("a")) },
-		"failed over from a to b 5m ago: node a ran an older version of orch": func(w *world) { w.set(older, "a") },
+		"failed over from a to b 5m ago: node a ran an older version of orch": storedByEarlierVersion,
 		"failed over from a to b 5m ago: node a could not mount it (no disk)": func(w *world) { w.propose("data", "a", volume.Proposal{Kind: volume.Fail, Why: "no disk"}) },
 		"switched from a to b 5m ago: node a was drained":                     func(w *world) { w.set(drained, "a"); release(w) },
 		"switched from a to b 5m ago: node a took no new tasks":               func(w *world) { w.set(paused, "a"); release(w) },

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/mirror"
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
@@ -25,11 +24,7 @@ func onlyResizes(m *api.Mirror) bool {
 // claimSize enlarges the image, and goes on alone. The next steps have the process grow, and join the second copy at the new size.
 func (c *localCopy) claimSize(ctx context.Context, m *api.Mirror) error {
 	c.enlarge(ctx, m)
-	claimed, err := c.claim(ctx, m, volume.Proposal{Kind: volume.Mount, Mounted: m.MirrorSpec})
-	if err != nil {
-		return err
-	}
-	return c.GoAlone(claimed.Epoch)
+	return c.claimMounted(ctx, m, m.MirrorSpec)
 }
 
 // mayRetryGrowth reports whether a mirror could not grow, and the next attempt is due.
@@ -103,9 +98,9 @@ func (k *Keeper) largestCopy(name string) *int64 {
 	return new(k.Machine.Volume(name).Size() + max(room, 0))
 }
 
-// cramped describes a growth that waits for room. A process of version 0.4 grows only by a mount, so it waits for nothing.
-func (c *localCopy) cramped(m *api.Mirror, process mirror.Status) volume.MirrorCramped {
-	if c.Size() >= m.Mounted.Size || !process.Marks {
+// cramped describes a growth that waits for room.
+func (c *localCopy) cramped(m *api.Mirror) volume.MirrorCramped {
+	if c.Size() >= m.Mounted.Size {
 		return volume.MirrorCramped{}
 	}
 	return volume.MirrorCramped{Size: c.Size(), Hostname: cmp.Or(c.lastFull(m), m.Primary.Hostname)}

@@ -3,7 +3,6 @@ package mirrors
 import (
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -31,22 +30,16 @@ func (w *world) redeploy(edit func(*api.MirrorSpec)) (announcesRestart bool) {
 func double(spec *api.MirrorSpec) { spec.Size *= 2 }
 
 func TestOnlyGrowthLeavesTheTasksRunning(t *testing.T) {
-	withoutMarks := func(n *api.Node) {
-		n.Info.Features = slices.DeleteFunc(slices.Clone(n.Info.Features), func(f api.NodeFeature) bool { return f == api.FeatureMirrorMarks })
-	}
 	for name, c := range map[string]struct {
-		before   func(*world)
 		edit     func(*api.MirrorSpec)
 		restarts bool
 	}{
-		"a larger size":    {func(*world) {}, double, false},
-		"another flush":    {func(*world) {}, func(s *api.MirrorSpec) { s.SelfFlush = true }, true},
-		"both":             {func(*world) {}, func(s *api.MirrorSpec) { double(s); s.SelfFlush = true }, true},
-		"an older primary": {func(w *world) { w.set(withoutMarks, "a") }, double, true},
+		"a larger size": {double, false},
+		"another flush": {func(s *api.MirrorSpec) { s.SelfFlush = true }, true},
+		"both":          {func(s *api.MirrorSpec) { double(s); s.SelfFlush = true }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t, "data")
-			c.before(w)
 			announced := w.redeploy(c.edit)
 			if ordered := w.mirror("data").Order == api.MirrorMount; ordered != c.restarts || announced != c.restarts {
 				t.Errorf("a restart is ordered: %t, and announced: %t; want %t", ordered, announced, c.restarts)
@@ -55,7 +48,7 @@ func TestOnlyGrowthLeavesTheTasksRunning(t *testing.T) {
 	}
 }
 
-// After an upgrade, the primary's process is the older version's until the next mount.
+// A daemon of version 0.6 keeps a process of 0.4, and reports that.
 func TestOlderProcessGrowsByAMount(t *testing.T) {
 	w := newWorld(t, "data")
 	w.redeploy(double)

@@ -16,7 +16,7 @@ type heldOpen struct {
 	By       string `json:"by"`
 }
 
-// heldOpenRecords has them by the names of their volumes. An older leader stores none.
+// heldOpenRecords has them by the names of their volumes.
 var heldOpenRecords = api.RecordKind[heldOpen]{Name: "mirror held open"}
 
 // noteHolders logs the processes for which an unmount waits, and keeps their names for the release.

@@ -67,7 +67,7 @@ func TestWantedImages(t *testing.T) {
 	w.commit(api.Mirrors.Put(w.snap, "data", m))
 	wants("b vpn old:false login:false", "c vpn old:false login:false")
 	editNode("b", down)
-	editNode("c", func(n *api.Node) { n.Info.Features = []api.NodeFeature{api.FeatureMirrors} })
+	editNode("c", func(n *api.Node) { n.Info.EngineSilent = true })
 	wants()
 }
 

@@ -233,18 +233,22 @@ func TestFormerPrimaryKeepsItsCopyWhenItJoinsAgain(t *testing.T) {
 	}
 }
 
-func TestPrimaryTakesNoCurrentNodeForAnOlderOne(t *testing.T) {
+func TestCheckReadsMarkedRegionsWhileTheSecondCopyCouldTakeOver(t *testing.T) {
 	d := newDesk(newWorld(t, "data"), "a")
-	d.set(func(n *api.Node) { n.Role = api.RoleManager }, "b")
-	m := d.mirror("data")
-	if depth := d.local.depthOfCheck(m); depth != mirror.CheckMarked {
-		t.Errorf("the check before a mount is %q", depth)
+	if depth := d.local.depthOfCheck(d.mirror("data")); depth != mirror.CheckMarked {
+		t.Errorf("beside a current copy, the check before a mount is %q", depth)
 	}
-	var repaired volume.MirrorStatus
-	repaired.Damage.Repaired = volume.MirrorIncident{At: d.now, Hostname: "a"}
-	if !d.local.isNews(m, volume.MirrorStatus{}, repaired) {
-		t.Error("a repaired block is not reported")
+	d.does("data", "a", volume.GoAlone)
+	if depth := d.local.depthOfCheck(d.mirror("data")); depth != mirror.CheckMount {
+		t.Errorf("beside a stale copy, the check before a mount is %q", depth)
 	}
+}
+
+func TestRepairedBlockIsReported(t *testing.T) {
+	d := newDesk(newWorld(t, "data"), "a")
+	process := mirror.Status{Findings: mirror.Findings{RepairedPrimary: d.now}}
+	d.commit(nil, d.local.report(t.Context(), d.mirror("data"), process, ""))
+	d.tells("the disk of a could not read a block")
 }
 
 func TestFillCountsAsBegunWithItsFirstBytes(t *testing.T) {

@@ -9,6 +9,7 @@
 //	keeper.go                 each node follows the records, as primary.go or second.go
 //	peer.go                   the primary's requests to the second copy's node
 //	admit.go                  what a join does with the copy that its node has
+//	old_process.go            a process of version 0.4 is replaced
 //	report.go, damage.go      the primary's status, the comparison of the copies, and what that finds
 //	tasks.go                  a task waits for its mirrors
 //	images*.go                the second copy's node gets the tasks' images

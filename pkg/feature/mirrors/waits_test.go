@@ -143,7 +143,6 @@ func TestHowLongANodeKeepsItsCopy(t *testing.T) {
 }
 
 func TestCopyIsReplacedAtOnce(t *testing.T) {
-	withoutMarks := func(n *api.Node) { n.Info.Features = []api.NodeFeature{api.FeatureMirrors} }
 	excludeB := func(s *api.ServiceSpec) {
 		s.Placement.Constraints = []api.Constraint{{Key: "node.hostname", Op: api.OpNotEqual, Value: "b"}}
 	}
@@ -157,8 +156,6 @@ func TestCopyIsReplacedAtOnce(t *testing.T) {
 		"and its node is drained":                {func(w *world) { w.set(drained, "b"); w.editService(excludeB) }, "a=b next:c"},
 		"the primary is drained too":             {func(w *world) { w.set(drained, "b"); w.set(drained, "a") }, "a=b next:c"},
 		"the primary is drained during a reboot": {func(w *world) { w.loses("b"); w.set(drained, "a") }, "a>b next:c"},
-		"its node cannot catch up":               {func(w *world) { w.set(withoutMarks, "b"); w.loses("b") }, "a>b next:c"},
-		"the primary cannot catch it up":         {func(w *world) { w.set(withoutMarks, "a"); w.loses("b") }, "a>b next:c"},
 		"it would replace a whole copy":          {func(w *world) { w.joinFails(volume.KeepsWholeCopy) }, "a>b next:c"},
 		"it could not be mounted": {func(w *world) {
 			w.propose("data", "a", volume.Proposal{Kind: volume.Fail, Why: "its disk has failed"})

@@ -39,6 +39,7 @@ type machine struct {
 
 	hasDaemon, unheard atomic.Bool
 	isHome             atomic.Bool // the tasks run here while the volume has no mirror
+	oldProcess         oldProcess
 	endDaemon          context.CancelFunc
 	daemon             sync.WaitGroup
 }
@@ -122,6 +123,7 @@ func (m *machine) startDaemon() {
 			return m.w.leader.propose(ctx, m, p)
 		},
 	})
+	keeper.Machine.Volume = func(name string) mirrors.Copy { return disguisedCopy{m.host.Volume(name), &m.oldProcess} }
 	listener, err := net.ListenTCP("tcp", net.TCPAddrFromAddrPort(netip.AddrPortFrom(m.addr, port)))
 	m.w.must(err)
 	ctx, end := context.WithCancel(context.Background())

@@ -1,10 +1,8 @@
 package faults
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"testing"
@@ -14,44 +12,6 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/volume"
 )
-
-// damageSecond changes the last block of the second copy, which the file system does not use.
-func (w *world) damageSecond(m *api.Mirror) {
-	f, err := os.OpenFile(w.machine(m.Second.Node).image(), os.O_WRONLY, 0)
-	w.must(err)
-	_, err = f.WriteAt([]byte("damage"), m.Size-blockSize)
-	w.must(errors.Join(err, f.Sync(), f.Close()))
-}
-
-// compare returns the result of a Volume.Compare during which the link has held.
-func (w *world) compare(prepare func(*api.Mirror)) (equal bool) {
-	w.await("a comparison", func() bool {
-		m := w.linked()
-		if m == nil {
-			return false
-		}
-		prepare(m)
-		near, far := net.Pipe()
-		defer near.Close()
-		w.background.Go(func() { w.machine(m.Second.Node).volume().ServeSums(far); far.Close() })
-		var err error
-		equal, err = w.machine(m.Primary.Node).volume().Compare(context.Background(), near)
-		now := w.linked()
-		return err == nil && now != nil && now.Epoch == m.Epoch
-	})
-	return equal
-}
-
-func TestCompare(t *testing.T) {
-	t.Parallel()
-	w := newWorld(t, options{apps: uploads()})
-	if !w.compare(func(*api.Mirror) {}) {
-		t.Error("Compare finds a difference between copies that are being written")
-	}
-	if w.compare(w.damageSecond) {
-		t.Error("Compare misses a changed block")
-	}
-}
 
 func TestGrowth(t *testing.T) {
 	t.Parallel()

@@ -91,8 +91,7 @@ func newWorld(t *testing.T, o options) *world {
 	}
 	for i, name := range names {
 		m := w.addMachine(name, filepath.Join(dir, name), netip.AddrFrom4([4]byte{127, byte(1 + number>>8), byte(number), byte(1 + i)}))
-		changes = append(changes, api.Change{Node: &api.Node{ID: m.id, Hostname: name, Addr: m.addr, State: api.NodeReady, Availability: api.AvailabilityActive,
-			Info: api.NodeInfo{Features: []api.NodeFeature{api.FeatureMirrors, api.FeatureMirrorMarks}}}})
+		changes = append(changes, api.Change{Node: &api.Node{ID: m.id, Hostname: name, Addr: m.addr, State: api.NodeReady, Availability: api.AvailabilityActive}})
 	}
 	snap := (&api.Snapshot{Index: 1, Cluster: &api.Cluster{ID: w.name}}).With(changes)
 	put, err := api.Mirrors.Put(snap, volumeName, &api.Mirror{
