@@ -157,7 +157,7 @@ func eachWith(t *testing.T, d, marks duty, test func(t *testing.T, f *cmdtest.Fa
 		if c.duties&d != 0 && c.duties&(marks|needsSwarm) == 0 {
 			f.Reset()
 			if name == "cluster upgrade" {
-				f.SetNode("0.3", true)
+				f.SetNode("0.6.0", true)
 			}
 			t.Run(name, func(t *testing.T) { test(t, f, name, strings.Fields(name+" "+c.args)) })
 		}
@@ -224,7 +224,7 @@ func TestEveryWaitTimesOut(t *testing.T) {
 			f.Answers.Store(path, cmdtest.Never{})
 		}
 		if name == "node promote" {
-			f.SetNode("0.4", false)
+			f.SetNode("0.7", false)
 		}
 		if name == "node demote" { // it has the new role, and still votes
 			f.Answers.Store(api.CallNodes.Path, api.NodeList{Nodes: []api.NodeEntry{{Node: api.Node{Hostname: "n1", Role: api.RoleWorker}, Voter: true}}})

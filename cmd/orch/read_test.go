@@ -22,7 +22,8 @@ func TestReadsAskForTheirState(t *testing.T) {
 	var read api.Read
 	host := "unix://" + clitest.ServeLocal(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		p := api.Procedures[r.URL.Path]
-		asksItself := r.URL.Path == api.CallInfo.Path && rpc.ReadOf(r) == api.ReadLeased // which node it is
+		asksWho := r.URL.Path == api.CallInfo.Path || r.URL.Path == api.CallLeader.Path // which node answers, with which version
+		asksItself := asksWho && rpc.ReadOf(r) == api.ReadLeased
 		if own := p.By == api.ByNode; p.Effect != api.Writes && r.URL.Path != api.CallSurvey.Path && !asksItself {
 			asked = append(asked, r.URL.Path)
 			if rpc.ReadOf(r) != read || own && read == api.ReadConsistent {

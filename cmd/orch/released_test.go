@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/clitest"
 	"github.com/orch-dev/orch/cmd/orch/internal/filter"
+	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/tests/released"
 )
@@ -34,6 +36,10 @@ func surface(t *testing.T) (lines []string) {
 			return
 		}
 		w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
+		if r.URL.Path == api.CallLeader.Path {
+			_ = json.NewEncoder(w).Encode(api.ClusterProtocol{Lowest: api.ThisProtocol})
+			return
+		}
 		_, _ = io.WriteString(w, "{}")
 	}))
 	everyCommand(newRootCommand(), func(cmd *cobra.Command) {

@@ -13,7 +13,7 @@ import (
 
 // release is the version number of orch. The packages take it from `orch version`. It has three numbers, because Go
 // takes no other tag as a module's version.
-const release = "0.6.0"
+const release = "0.7.0"
 
 var (
 	// commit is set by make. A program from `go build` or `go install` finds it in its build information.

@@ -3,7 +3,6 @@ package store_test
 import (
 	"bytes"
 	"errors"
-	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -41,32 +40,6 @@ func TestFiles(t *testing.T) {
 		}
 		if diff := cmp.Diff([]string{"secret a a", "config c c", "secret v2 v2"}, got); diff != "" {
 			t.Errorf("(-want +got):\n%s", diff)
-		}
-	}
-}
-
-// Without newer features, entries and saved states have a version that older managers can read.
-func TestFormatVersions(t *testing.T) {
-	for _, c := range []struct {
-		change api.Change
-		entry  string
-		state  string
-	}{
-		{network(0, "a", "a", 1), `{"v":1,`, `"version":1`},
-		{file(0, "a", ""), `{"v":2,`, `"version":2`},
-		{api.Change{Cluster: &api.Cluster{HTTP: &api.HTTPSettings{}}}, `{"v":3,`, `"version":3`},
-		{api.Change{Service: &api.Service{ID: "a", Spec: api.ServiceSpec{Name: "a", HTTP: []api.HTTPRoute{{Host: "a.test"}}}}}, `{"v":3,`, `"version":3`},
-		{api.Change{Service: &api.Service{ID: "a", Spec: api.ServiceSpec{Name: "a", Task: api.TaskSpec{Door: true}}}}, `{"v":3,`, `"version":3`},
-		{api.Change{Task: &api.Task{ID: "a", Spec: api.TaskSpec{Door: true}}}, `{"v":3,`, `"version":3`},
-	} {
-		s := store.New()
-		apply(t, s, 1, c.change)
-		up, _, err := store.EncodeUpTo([]api.Change{c.change}, 1)
-		if data := encode(t, c.change); err != nil || !strings.HasPrefix(string(data), c.entry) || !strings.HasPrefix(string(up), c.entry) {
-			t.Errorf("entries %.20s, %.20s, want prefix %s (%v)", data, up, c.entry, err)
-		}
-		if state := string(save(t, s)); !strings.Contains(strings.SplitN(state, "\n", 2)[0], c.state) {
-			t.Errorf("want a state of %s: %.60s", c.state, state)
 		}
 	}
 }

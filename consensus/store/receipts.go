@@ -10,7 +10,7 @@ import (
 // Receipt says that a client's call has changed the state. The leader uses it to answer a repeated call.
 //
 // A receipt is a part of the call's log entry, so the store has both or neither. It never decides whether an entry
-// is applied. Older versions of orch therefore ignore receipts and still hold the same objects.
+// is applied.
 type Receipt struct {
 	Call string    `json:"call"`
 	At   time.Time `json:"at"` // by the leader's clock

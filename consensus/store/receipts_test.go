@@ -37,9 +37,6 @@ func TestReceipts(t *testing.T) {
 	if err := write(&saved); err != nil {
 		t.Fatal(err)
 	}
-	if !strings.Contains(saved.String(), `"version":1,`) {
-		t.Errorf("receipts have raised the format: %s", &saved)
-	}
 	if err := restored.Restore(&saved); err != nil {
 		t.Fatal(err)
 	}

@@ -1,7 +1,6 @@
 package store_test
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"strings"
@@ -144,49 +143,10 @@ func TestUnknownRecordsSurvive(t *testing.T) {
 	apply(t, restored, 3, notes.Delete(snap, "a")...)
 }
 
-// Older managers refuse an entry or a saved state by its format. They would drop a record in an older format.
-func TestOnlyRecordsRaiseTheFormat(t *testing.T) {
-	s := store.New()
-	step := func(changes []api.Change, entryFormat, stateFormat api.Format) {
-		t.Helper()
-		if entry := encode(t, changes...); !bytes.HasPrefix(entry, fmt.Appendf(nil, `{"v":%d,`, entryFormat)) {
-			t.Errorf("the entry is %s, want format %d", entry, entryFormat)
-		}
-		apply(t, s, s.Index()+1, changes...)
-		if text := savedText(t, s); !strings.Contains(text, fmt.Sprintf(`"version":%d,`, stateFormat)) || s.Snapshot().Format() != stateFormat {
-			t.Errorf("the state has format %d, want %d:\n%s", s.Snapshot().Format(), stateFormat, text)
-		}
-	}
-	step(append(notes.Delete(s.Snapshot(), "a"), service(0, "a", "web", "img")), 1, 1)
-	first := put(t, notes, s.Snapshot(), "a", note{})
-	if got := api.FormatWarning(s.Snapshot(), first); !strings.HasPrefix(got, "a note record needs format 5") {
-		t.Errorf("the warning is %q", got)
-	}
-	step(first, 5, 5)
-	if got := api.FormatWarning(s.Snapshot(), put(t, counts, s.Snapshot(), "a", 1)); got != "" || s.Snapshot().HasAccessRules() {
-		t.Errorf("the second warning is %q; access rules: %t", got, s.Snapshot().HasAccessRules())
-	}
-	step([]api.Change{service(0, "b", "db", "img")}, 1, 5)
-	step(notes.Delete(s.Snapshot(), "a"), 5, 1)
-}
-
-func TestFirstRecordWaitsForOldManagers(t *testing.T) {
-	s := store.New()
-	old := &api.Node{ID: "m2", Hostname: "m2", Role: api.RoleManager}
-	apply(t, s, 1, api.Change{Node: old}, api.Change{Node: &api.Node{ID: "w", Hostname: "w", Role: api.RoleWorker}},
-		api.Change{Node: &api.Node{ID: "m1", Hostname: "m1", Role: api.RoleManager, Info: api.NodeInfo{}.WithFeatures()}})
-	if _, err := notes.Put(s.Snapshot(), "a", &note{}); !strings.HasSuffix(fmt.Sprint(err), "upgrade m2 first") {
-		t.Errorf("with an old manager: %v", err)
-	}
-	old.Meta.Modified, old.Info = 1, old.Info.WithFeatures()
-	apply(t, s, 2, api.Change{Node: old})
-	apply(t, s, 3, put(t, notes, s.Snapshot(), "a", note{})...)
-}
-
 func TestInvalidRecords(t *testing.T) {
 	s := store.New()
-	for _, r := range []api.Record{{Kind: "a"}, {ID: "a"}, {Kind: "a/b", ID: "c"}, {Kind: "a", ID: "\xff"}, {Kind: "a", ID: "b", Format: api.NewestFormat + 1}} {
-		if changes, err := (api.RecordKind[int]{Name: r.Kind, Format: r.Format}).Put(s.Snapshot(), r.ID, new(1)); err == nil {
+	for _, r := range []api.Record{{Kind: "a"}, {ID: "a"}, {Kind: "a/b", ID: "c"}, {Kind: "a", ID: "\xff"}} {
+		if changes, err := (api.RecordKind[int]{Name: r.Kind}).Put(s.Snapshot(), r.ID, new(1)); err == nil {
 			t.Errorf("Put accepts %+v", changes[0].Record)
 		}
 	}

@@ -271,7 +271,7 @@ func TestRestoreRefusesInvalidStates(t *testing.T) {
 	for name, text := range map[string]string{
 		"empty":               "",
 		"another format":      strings.Replace(saved, "orch-store", "tar", 1),
-		"newer version":       strings.Replace(saved, `"version":1`, `"version":99`, 1),
+		"newer version":       strings.Replace(saved, `"version":9`, `"version":99`, 1),
 		"truncated":           lines[0] + lines[1],
 		"missing object":      lines[0] + lines[2],
 		"object without kind": lines[0] + "{}\n" + lines[2],

@@ -9,6 +9,7 @@ const (
 	BansWithFail2ban  Page = "docs/reference/bans.md#with-fail2ban"
 	DamagedLog        Page = "docs/on-call.md#a-managers-log-is-damaged"
 	ExternalCA        Page = "docs/guides/external-ca.md"
+	FromOlder         Page = "docs/guides/upgrade.md#from-an-older-version"
 	GoingBack         Page = "docs/guides/upgrade.md#going-back"
 	Grants            Page = "docs/guides/ci.md#grants"
 	MirrorWithoutOrch Page = "docs/reference/mirrors.md#without-orch"

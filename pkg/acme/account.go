@@ -118,17 +118,13 @@ func (m *Manager) accountKey(ctx context.Context) (account *api.ACMEAccount, err
 // planAccount returns the account that orders may use, and the changes that must be committed first.
 func (m *Manager) planAccount(snap *api.Snapshot) (account *api.ACMEAccount, changes []api.Change, err error) {
 	account, now := certs.Account(snap), m.Now()
-	switch {
-	case account == nil || certs.MustReplace(snap, account):
+	if account == nil || certs.MustReplace(snap, account) {
 		key, err := m.newKey()
 		if err != nil {
 			return nil, nil, err
 		}
 		account = certs.NewAccount(snap, key, now)
 		changes = append(certs.WithoutOrders(snap, now), certs.WriteAccount(snap, account, now))
-	case account.Of == "":
-		certs.Adopt(snap, account)
-		changes = append(changes, certs.WriteAccount(snap, account, now))
 	}
 	key, err := readKey(account.Key)
 	if err != nil {

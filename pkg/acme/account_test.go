@@ -82,7 +82,7 @@ func TestAccountIsReplaced(t *testing.T) {
 			thumbprint := certs.Settings(w.state.Snapshot()).Thumbprint
 			stop()
 			if strings.Contains(cause, "older") {
-				w.plan(asOlderVersion)
+				w.plan(upgraded)
 			}
 			if cause == "mark" {
 				w.plan(certs.ReplaceKeys, certs.ReplaceAll)
@@ -111,10 +111,11 @@ func TestAccountIsReplaced(t *testing.T) {
 	}
 }
 
-// asOlderVersion returns the change that stores the account as version 0.5 does.
-func asOlderVersion(snap *api.Snapshot, now time.Time) []api.Change {
+// upgraded returns the change that stores the account as version 0.5 does, and migrates it.
+func upgraded(snap *api.Snapshot, now time.Time) []api.Change {
 	a := certs.Account(snap)
-	return []api.Change{certs.WriteAccount(snap, &api.ACMEAccount{Key: a.Key, Directory: a.Directory, URL: a.URL}, now)}
+	old := certs.WriteAccount(snap, &api.ACMEAccount{Key: a.Key, Directory: a.Directory, URL: a.URL}, now)
+	return certs.Migrate(snap.With([]api.Change{old}), now)
 }
 
 // An upgrade keeps the account. A rotation replaces it without an order, and the rotation's end changes nothing.
@@ -122,8 +123,7 @@ func TestAccountFollowsRotation(t *testing.T) {
 	t.Parallel()
 	w, first, _ := certified(t)
 	client, former := w.copyAccount()
-	w.plan(asOlderVersion)
-	w.until("the adoption of the account", func() bool { return certs.Account(w.state.Snapshot()).Of != "" })
+	w.plan(upgraded)
 	if url := certs.Account(w.state.Snapshot()).URL; url != former.Location {
 		t.Errorf("the upgrade has replaced the account with %q", url)
 	}

@@ -25,6 +25,7 @@ type cluster struct {
 	info       *api.NodeInfo
 	infos      int // reports with info
 	stamp      api.InfoStamp
+	protocol   api.ProtocolNumber // that the leader states
 	suspects   map[api.NodeID]bool
 	died       map[api.TaskID]bool
 	halting    map[api.TaskID]bool
@@ -181,7 +182,7 @@ func (c *cluster) Report(ctx context.Context, r *api.Report) (*api.ReportRespons
 			}
 		}
 	}
-	return &api.ReportResponse{Version: c.snap.Version(), Stored: c.stamp, Fence: c.fence, Lease: c.snap.Cluster.LeaseTimeout}, nil
+	return &api.ReportResponse{Version: c.snap.Version(), Stored: c.stamp, Fence: c.fence, Lease: c.snap.Cluster.LeaseTimeout, Protocol: c.protocol}, nil
 }
 
 func (c *cluster) TaskFiles(_ context.Context, id api.TaskID) ([]api.File, error) {

@@ -15,7 +15,6 @@ const leaderPatience = 3 * time.Second
 //
 // A leader that has lost its quorum still answers plain reports until it notices the loss. So a node
 // that depends on the answer asks for api.ReadConsistent, and the leader first commits an entry.
-// Leaders up to version 0.4 ignore that request.
 type contact struct {
 	answered  time.Time // when the last report that a leader answered was sent
 	confirmed time.Time // the same, for reports that asked for a quorum

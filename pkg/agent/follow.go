@@ -43,6 +43,9 @@ func (a *Agent) followManagers(ctx context.Context) {
 				a.switchCost.Set(min(a.Now().Sub(opened), downloadPatience))
 			}
 			stream = stream.with(u)
+			if err := a.checkFirstView(stream.state); err != nil {
+				return err
+			}
 			if v := stream.state.Version(); v.Compare(oldest) >= 0 && v.Compare(accepted.state.Version()) >= 0 {
 				accepted = stream
 				a.view.Set(accepted.state)
@@ -55,4 +58,25 @@ func (a *Agent) followManagers(ctx context.Context) {
 		}
 		wait.Sleep(ctx, retryDelay)
 	}
+}
+
+// checkFirstView refuses to begin in a cluster whose managers are too old. The node's tasks then stay as they are.
+func (a *Agent) checkFirstView(state *api.Snapshot) (refusal error) {
+	if a.View() != nil {
+		return nil
+	}
+	if speaks, _ := a.leaderSpeaks.Get(); speaks < api.OldestProtocol {
+		refusal = state.CheckManagers()
+	}
+	if (refusal == nil) != (a.OldManagers() == nil) {
+		defer a.Changed()
+	}
+	a.oldManagers.Set(refusal)
+	return refusal
+}
+
+// OldManagers returns why the node does not follow its managers, or nil.
+func (a *Agent) OldManagers() error {
+	refusal, _ := a.oldManagers.Get()
+	return refusal
 }

@@ -44,7 +44,7 @@ func (a *Agent) Halt(ctx context.Context, inOrder HaltOrder) error {
 	serversWait, clientsEnded := context.WithTimeout(ctx, clientsFirst)
 	defer clientsEnded()
 	tasks := slices.DeleteFunc(api.Sorted(view.Tasks), func(t *api.Task) bool { return t.NodeID != a.Node || !t.MayRun() })
-	news := newHaltNews(a.Gossip, view, tasks)
+	news := newHaltNews(a.Gossip, tasks)
 	renewing, stopRenewing := context.WithCancel(ctx)
 	defer stopRenewing()
 	go news.renew(renewing)

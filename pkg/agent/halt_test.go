@@ -1,7 +1,6 @@
 package agent
 
 import (
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -19,14 +18,9 @@ type haltRig struct {
 	a *Agent
 }
 
-func newHaltRig(t *testing.T, olderNodes ...api.NodeID) *haltRig {
+func newHaltRig(t *testing.T) *haltRig {
 	m, c := newMachine(), newCluster()
 	m.stopTime, c.echoes = 20*time.Second, true
-	for id, n := range c.snap.Nodes {
-		if !slices.Contains(olderNodes, id) {
-			n.Info = n.Info.WithFeatures()
-		}
-	}
 	r := &haltRig{t, m, c, newAgent(m, c, newLease())}
 	runAgent(t, r.a)
 	task := assigned("a", "n1")
@@ -120,14 +114,5 @@ func TestHaltKeepsTheNetworkForASidecar(t *testing.T) {
 		if got := r.reach(); got != (reach{}) {
 			t.Errorf("after the end of both: %+v", got)
 		}
-	})
-}
-
-// An older node would send new clients to the task until it hears of its end.
-func TestHaltBesideAnOlderNodeTellsTheEndFirst(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := newHaltRig(t, "n3")
-		r.addReplica()
-		r.halt(atOnce, reach{}, reach{})
 	})
 }

@@ -78,7 +78,7 @@ func (r *taskRunner) copyOrWait(ctx context.Context, t *api.Task) (puller string
 	switch {
 	case err != nil:
 		return "", err
-	case sources.ID == "": // also from an older leader, whose sources may have another platform
+	case sources.ID == "":
 		return sources.Puller, api.ErrImageNotHere
 	}
 	ctx, giveUp := context.WithCancel(ctx)

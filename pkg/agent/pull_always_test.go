@@ -17,7 +17,6 @@ func TestHealingNeedsNoRegistry(t *testing.T) {
 		await(t, "the node is changed", func() bool {
 			next := *f.Replica.Snapshot().Nodes[n.ID]
 			next.Availability = availability
-			next.Info = next.Info.WithFeatures()
 			_, err := f.Replica.Commit(t.Context(), []api.Change{{Node: &next}})
 			return err == nil
 		})

@@ -204,9 +204,8 @@ func TestInfoIsReportedAgain(t *testing.T) {
 			wait  time.Duration
 			want  int
 		}{
-			{"an older leader", api.InfoStamp{}, 3 * infoInterval, 3},
-			{"an upgraded leader", api.InfoStamp{Term: 2, Modified: 5}, 3 * heartbeat, 1},
-			{"no change", api.InfoStamp{Term: 2, Modified: 5}, 3 * heartbeat, 0},
+			{"a leader", api.InfoStamp{Term: 2, Modified: 5}, 3 * heartbeat, 1},
+			{"no change", api.InfoStamp{Term: 2, Modified: 5}, 3 * infoInterval, 0},
 			{"another leader", api.InfoStamp{Term: 3, Modified: 5}, 3 * heartbeat, 1},
 			{"a changed node", api.InfoStamp{Term: 3, Modified: 9}, 3 * heartbeat, 1},
 			{"a restored cluster", api.InfoStamp{Epoch: 1, Term: 3, Modified: 9}, 3 * heartbeat, 1},

@@ -255,8 +255,7 @@ func (r *taskRunner) record(ctx context.Context, t *api.Task, state api.Containe
 }
 
 // repeatStatus reports the task's status again if a new view lacks it. A restored or recovered cluster has forgotten
-// reports, and a leader of version 0.1 stores a status without anonymous volumes and exposed port.
-// One of version 0.5 stores it without Listens and Files.
+// reports, and the state of an earlier release lacks some facts.
 func (r *taskRunner) repeatStatus(t *api.Task) {
 	want, _ := r.desired.Get()
 	stored, own := t.Status, r.status

@@ -2,8 +2,7 @@ package api
 
 import "time"
 
-// Absence is what the leader knows about a node that is down. It is empty if the machine counts as dead, and
-// if an older leader has ended the lease.
+// Absence is what the leader knows about a node that is down. It is empty if the machine counts as dead.
 type Absence string
 
 const (

@@ -83,15 +83,6 @@ func (s *ServiceSpec) Lists() []ListName {
 	return sortedLists(names)
 }
 
-// HasListRules reports whether the spec has settings that need FeatureLists. Each plan asks that of all services.
-func (s *ServiceSpec) HasListRules() bool {
-	limitsPort := slices.ContainsFunc(s.Ports, func(p Port) bool { return p.Limit != Rate{} })
-	reachesInternet := s.Reach != nil && slices.ContainsFunc(s.Reach.Targets, func(t Target) bool { return t.Internet })
-	choosesClients := s.hasVia() || s.Exempt != ""
-	usesLists := len(s.Lists()) > 0
-	return limitsPort || reachesInternet || choosesClients || usesLists
-}
-
 func sortedLists(names ...[]ListName) []ListName {
 	all := slices.Concat(names...)
 	slices.Sort(all)

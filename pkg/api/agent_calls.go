@@ -9,7 +9,7 @@ import (
 type StreamStateRequest struct {
 	Node NodeID `json:"node"`
 	// Have is the version of the node's view, and Program the StateUpdate.Program of the stream that has brought it.
-	// They are zero if the node has no view. Older managers ignore them.
+	// They are zero if the node has no view.
 	Have    Version `json:"have,omitzero"`
 	Program string  `json:"program,omitempty"`
 }
@@ -34,8 +34,8 @@ type Report struct {
 	Statuses map[TaskID]TaskStatus `json:"statuses,omitempty"`
 	Info     *NodeInfo             `json:"info,omitempty"` // if it changed
 	Addr     netip.AddrPort        `json:"addr,omitzero"`  // of the node's API; stored only with Info
-	// HeedsOriginal: the sender understands ReportResponse.Original. Other senders get an error in its place.
-	HeedsOriginal bool `json:"heedsOriginal,omitempty"`
+
+	HeedsOriginal bool `json:"heedsOriginal,omitempty"` // see For06
 }
 
 // ReportResponse renews a node's lease. An agent that does not receive the newest version in time
@@ -47,9 +47,10 @@ type ReportResponse struct {
 	Fence   time.Duration `json:"fence,omitempty"`
 	Version               // the newest
 	// GossipKeys are sent to a node that has not confirmed them. The first encrypts.
-	GossipKeys [][]byte `json:"gossipKeys,omitempty"`
-	// Stored is zero from leaders up to version 0.2.
-	Stored InfoStamp `json:"stored,omitzero"`
+	GossipKeys [][]byte  `json:"gossipKeys,omitempty"`
+	Stored     InfoStamp `json:"stored,omitzero"`
+	// Protocol is the leader's.
+	Protocol ProtocolNumber `json:"protocol,omitempty"`
 	// Original is the address of another machine that runs as this node. If it is set, the report was refused.
 	Original netip.Addr `json:"original,omitzero"`
 }

@@ -81,13 +81,10 @@ type Run struct {
 	WorkingDir string   `json:"workingDir,omitempty"`
 	NoDeps     bool     `json:"noDeps,omitempty"` // do not wait for the service's dependencies
 	// File has the one service of a compose file to run instead of a deployed service, with the objects that it
-	// uses. The request then names the service RunFromFile.
+	// uses.
 	File *DeployRequest `json:"file,omitempty"`
 	Console
 }
-
-// RunFromFile is the name of no service. Older managers do not know Run.File, and quote this name in their error.
-const RunFromFile = "a service of a compose file (upgrade orch on all managers)"
 
 // Attended is the program of a task that starts when its user is connected.
 type Attended struct {

@@ -30,17 +30,6 @@ func TestRollbackKeepsBackups(t *testing.T) {
 	}
 }
 
-func TestBackupsRaiseTheFormat(t *testing.T) {
-	with, without := backedUp("db:1", "data=s"), backedUp("db:1", "data")
-	for svc, want := range map[*Service]Format{
-		{Spec: without}: FormatFirst, {Spec: with}: FormatRecords, {Spec: without, Previous: &with}: FormatRecords, {Spec: without, Deployed: &with}: FormatRecords,
-	} {
-		if got := (&Change{Service: svc}).Format(); got != want {
-			t.Errorf("%+v has the format %d, want %d", svc, got, want)
-		}
-	}
-}
-
 func TestValidateBackups(t *testing.T) {
 	for want, edit := range map[string]func(*ServiceSpec){
 		"":                  func(*ServiceSpec) {},

@@ -24,16 +24,13 @@ type StoreAccess struct {
 	AppendOnly bool `json:"appendOnly,omitempty"`
 }
 
-// WorkerLoginKind is the kind of the records that have a store's second login, for workers.
-const WorkerLoginKind = "workers' store login"
-
 // CreateStoreRequest adds a store of backups. It creates the repository, unless one exists that Key opens.
 type CreateStoreRequest struct {
 	Name string `json:"name"`
 	StoreLocation
 	Key string `json:"key,omitempty"` // empty: a new one is generated
 	// Workers is a second login, which workers get in place of the first. Its Repository is empty if they use the
-	// store's address. An older manager ignores the field: see Uses.
+	// store's address.
 	Workers *StoreLocation `json:"workers,omitempty"`
 }
 
@@ -69,13 +66,12 @@ type StoreList struct {
 
 // StoreEntry is a row of `orch volume store ls`. It has no secrets.
 type StoreEntry struct {
-	Name       string    `json:"name"`
-	Repository string    `json:"repository"`
-	Backups    int       `json:"backups"`
-	LastState  time.Time `json:"lastState,omitzero"` // the last backup of the cluster's state
-	Problem    string    `json:"problem,omitempty"`
-	// Workers is empty if an older version has answered.
-	Workers WorkerRights `json:"workers,omitempty"`
+	Name       string       `json:"name"`
+	Repository string       `json:"repository"`
+	Backups    int          `json:"backups"`
+	LastState  time.Time    `json:"lastState,omitzero"` // the last backup of the cluster's state
+	Problem    string       `json:"problem,omitempty"`
+	Workers    WorkerRights `json:"workers,omitempty"`
 }
 
 // WorkerRights says what the login that workers get can do in a store.

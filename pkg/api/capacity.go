@@ -1,7 +1,7 @@
 package api
 
 // The room in each node's data plane. The data plane sizes its maps by these numbers, and the leader refuses
-// changes that need more. Older nodes have the same sizes, so a larger number needs a NodeFeature.
+// changes that need more. Nodes of the release before have the same sizes, so a larger number needs a row in Additions.
 const (
 	MaxNodes     = 4096
 	MaxEndpoints = 1 << 16   // tasks with an address

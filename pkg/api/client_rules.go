@@ -120,9 +120,21 @@ func (s *ServiceSpec) Rules() (n int) {
 	return n
 }
 
-// HasNetRules reports whether the spec has settings that need FeatureNetRules.
+// HasNetRules reports whether the spec restricts or limits its clients, or what it may call.
 func (s *ServiceSpec) HasNetRules() bool {
-	return s.Reach != nil || s.Connections != Rate{} || s.Rules() > 0 || s.HasRates() || s.HasListRules()
+	choosesClients := s.Rules() > 0 || s.hasVia() || len(s.Lists()) > 0
+	return s.Reach != nil || choosesClients || s.HasLimits()
+}
+
+// HasNetRules reports whether the cluster has blocks, lists, named proxies, or a service with rules.
+func (s *Snapshot) HasNetRules() bool {
+	for _, svc := range s.Services {
+		if svc.Spec.HasNetRules() {
+			return true
+		}
+	}
+	kinds := s.recordIndex().byKind
+	return len(kinds[BlockKind]) > 0 || len(kinds[ListKind]) > 0 || s.Cluster.hasNamedProxies()
 }
 
 // HasLimits reports whether the service, one of its ports or one of its routes limits the rate of a client.

@@ -9,8 +9,8 @@ import (
 type Cluster struct {
 	Meta Meta   `json:"meta"`
 	ID   string `json:"id"`
-	// FounderFormat is the newest format of the version that created the cluster; 0 for versions before 0.3.
-	FounderFormat Format `json:"founderFormat,omitempty"`
+
+	FounderFormat Format `json:"founderFormat,omitempty"` // see FounderFormatFor06
 
 	// Pool is the CIDR of task addresses and virtual IPs.
 	Pool string `json:"pool"`
@@ -79,8 +79,8 @@ type Cluster struct {
 	// Volumes lists the copies of services' volumes, also on removed nodes. It omits volumes that
 	// nodes share and volumes of global services. Sorted by volume, node and slot.
 	Volumes []VolumeCopy `json:"volumes,omitempty"`
-	// VolumesRecorded: each volume has a record, and Volumes is only filled from these. An older leader drops this
-	// field when it changes the cluster. The records are then made from Volumes again.
+	// VolumesRecorded: each volume has a record, and Volumes is only filled from these. Otherwise the records are made from
+	// Volumes: see pkg/volume/migrate.go.
 	VolumesRecorded bool `json:"volumesRecorded,omitempty"`
 
 	// Return is the default return path of published ports. Empty: ReturnTunnel.

@@ -33,7 +33,7 @@ type NodeFacts struct {
 	Refused  string    `json:"refused,omitempty"`  // as in Info; if set, there are no Peers
 	NoLeader bool      `json:"noLeader,omitempty"` // as in Info
 
-	Certificate *Validity `json:"certificate,omitempty"` // the node's own; nil from version 0.1
+	Certificate *Validity `json:"certificate,omitempty"` // the node's own
 
 	Attachments []Attachment `json:"attachments"` // by device
 	PinDir      string       `json:"pinDir"`
@@ -48,32 +48,29 @@ type NodeFacts struct {
 	TaskLinks []TaskLink  `json:"taskLinks,omitempty"`
 	Peers     []PeerFacts `json:"peers,omitempty"`
 	Checksum  Checksum    `json:"checksum,omitempty"` // result of a test with one of the Peers
-	Merging   *Merging    `json:"merging,omitempty"`  // nil from version 0.3 and older
+	Merging   *Merging    `json:"merging,omitempty"`
 
 	DSR []string `json:"dsr,omitempty"` // services that publish ports with direct server return
 	// StrictSource: the uplink's net.ipv4.conf.*.rp_filter is 1. The node itself then drops packets
 	// from addresses that it routes another way.
 	StrictSource bool `json:"strictSource,omitempty"`
 
-	Forwarding bool `json:"forwarding"` // net.ipv4.ip_forward
-	// FirewallDrop is the chain that drops forwarded packets. Version 0.1 knows only this field;
-	// Blocked has more details.
-	FirewallDrop string    `json:"firewallDrop,omitempty"`
-	Blocked      []Blocked `json:"blocked,omitempty"`
+	Forwarding bool      `json:"forwarding"` // net.ipv4.ip_forward
+	Blocked    []Blocked `json:"blocked,omitempty"`
 	// FirewallError is why the firewall could not be tested.
 	FirewallError string `json:"firewallError,omitempty"`
 	EngineError   string `json:"engineError,omitempty"` // why the Docker Engine does not answer
 	// EngineHangs: the engine's socket accepts connections, but a request timed out.
 	EngineHangs bool `json:"engineHangs,omitempty"`
 
-	Bypassed *Bypassed `json:"bypassed,omitempty"` // nil without open ports, and from version 0.4 and older
+	Bypassed *Bypassed `json:"bypassed,omitempty"` // nil without open ports
 
 	// Hidden are the listeners of the node's own processes whose clients a published port takes.
 	Hidden []HiddenListener `json:"hidden,omitempty"`
 
-	IPv6 IPv6Facts `json:"ipv6,omitzero"` // unset from version 0.5 and older
+	IPv6 IPv6Facts `json:"ipv6,omitzero"`
 
-	InPool *PoolFacts `json:"inPool,omitempty"` // nil from a version before 0.4
+	InPool *PoolFacts `json:"inPool,omitempty"`
 
 	SELinux *SELinuxFacts `json:"selinux,omitempty"` // nil: the engine does not use it
 
@@ -90,8 +87,8 @@ type NodeFacts struct {
 	FsyncError string        `json:"fsyncError,omitempty"`
 	Disks      []DiskUsage   `json:"disks,omitempty"` // with the data of orch and of the Docker Engine
 
-	Programs *ProgramFacts `json:"programs,omitempty"` // nil from a version without backups of volumes
-	Mirrors  *MirrorFacts  `json:"mirrors,omitempty"`  // nil in a cluster without mirrors, and from an older version
+	Programs *ProgramFacts `json:"programs,omitempty"`
+	Mirrors  *MirrorFacts  `json:"mirrors,omitempty"` // nil in a cluster without mirrors
 
 	Ephemeral [2]uint16   `json:"ephemeral"`           // the kernel's range of client ports
 	Reserved  [][2]uint16 `json:"reserved,omitempty"`  // ranges that the kernel leaves out of Ephemeral
@@ -182,7 +179,7 @@ type TaskFacts struct {
 	Service string      `json:"service"`
 	Ports   []PortFacts `json:"ports,omitempty"` // by number
 	// Loopback are listeners that clients cannot reach, on TCP ports that the service publishes or routes to and that
-	// have no other listener. Older nodes leave it empty.
+	// have no other listener.
 	Loopback []netip.AddrPort `json:"loopback,omitempty"`
 }
 
@@ -278,10 +275,9 @@ type PeerFacts struct {
 	OverlayError   string       `json:"overlayError,omitempty"`
 	DSR            DSRProbe     `json:"dsr,omitzero"`
 	// RoundTrip is that of a TCP handshake, as the kernel has measured it; 0: unknown.
-	RoundTrip time.Duration `json:"roundTrip,omitempty"`
-	// GossipUDPWaited: the test has waited for a distant answer. Up to version 0.5, either node limits the wait to 100 ms.
-	GossipUDPWaited bool `json:"gossipUDPWaited,omitempty"`
-	// Ready: the peer is ready in the state that the testing node has. Up to version 0.5, a node does not set it.
+	RoundTrip       time.Duration `json:"roundTrip,omitempty"`
+	GossipUDPWaited bool          `json:"gossipUDPWaited,omitempty"` // see For06
+	// Ready: the peer is ready in the state that the testing node has.
 	Ready bool `json:"ready,omitempty"`
 }
 

@@ -186,12 +186,6 @@ func (r *HTTPRoute) Priority() int64 {
 	return int64(length)
 }
 
-// HasAccessRules reports whether a route has settings that need FeatureAccessRules and FormatAccess. The
-// spec may be nil.
-func (s *ServiceSpec) HasAccessRules() bool {
-	return s != nil && slices.ContainsFunc(s.HTTP, func(r HTTPRoute) bool { return r.ChoosesClients() || r.Rule != nil })
-}
-
 // HasRates reports whether the front door counts the service's clients.
 func (s *ServiceSpec) HasRates() bool {
 	return slices.ContainsFunc(s.HTTP, func(r HTTPRoute) bool { return r.Rate != Rate{} || s.Connections != Rate{} })

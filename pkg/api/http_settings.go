@@ -305,7 +305,7 @@ type ACMEAccount struct {
 	// Roots has HTTPSettings.Roots of each private authority that the cluster has used, by directory. A former
 	// authority is still asked to revoke certificates, and to deactivate accounts.
 	Roots map[string][]byte `json:"roots,omitempty"`
-	// Of is the ID of the nodes' authority. It is empty in an account that an older version has stored.
+	// Of is the ID of the nodes' authority.
 	Of string `json:"of,omitempty"`
 	// Compromised means that the key must be replaced now, although the nodes' authority stays.
 	Compromised bool `json:"compromised,omitempty"`

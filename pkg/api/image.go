@@ -16,8 +16,8 @@ type ImagePin struct {
 	Digest string `json:"digest,omitempty"`
 	// Platform is set for images from no registry. A registry may have one image for several.
 	Platform Platform `json:"platform,omitzero"`
-	// Platforms lists the platforms of the image in the registry, if known. They say nothing about the content, and
-	// older versions drop them: see SameContent.
+	// Platforms lists the platforms of the image in the registry, if known. They say nothing about the content:
+	// see SameContent.
 	Platforms PlatformList `json:"platforms,omitempty"`
 }
 

@@ -31,11 +31,10 @@ type RotateTokenRequest struct {
 
 // AdmitRequest is a joining node's request to a manager.
 type AdmitRequest struct {
-	Secret  string `json:"secret"`  // from the join token
-	Node    Node   `json:"node"`    // the manager sets Role and State
-	Request []byte `json:"request"` // for the node's certificate: PKCS #10
-	// AnyVXLANPort: the node can use a VXLANPort other than OverlayPort. Version 0.1 cannot.
-	AnyVXLANPort bool `json:"anyVXLANPort,omitempty"`
+	Secret       string `json:"secret"`                 // from the join token
+	Node         Node   `json:"node"`                   // the manager sets Role and State
+	Request      []byte `json:"request"`                // for the node's certificate: PKCS #10
+	AnyVXLANPort bool   `json:"anyVXLANPort,omitempty"` // see For06
 	// SwarmVXLANPort is the port that a Docker Swarm uses on the node; 0: there is no Swarm.
 	SwarmVXLANPort uint16 `json:"swarmVXLANPort,omitempty"`
 	// Used are networks that must not overlap the cluster's pool, at most MaxUsedNetworks.
@@ -61,12 +60,13 @@ type AdmitResponse struct {
 	Certificate Certificate `json:"certificate"`
 	GossipKey   []byte      `json:"gossipKey"`
 	// OtherGossipKeys only decrypt. They exist while the gossip key is replaced.
-	OtherGossipKeys [][]byte      `json:"otherGossipKeys,omitempty"`
-	Epoch           uint64        `json:"epoch,omitempty"` // see Group
-	Pool            string        `json:"pool"`
-	VXLANPort       uint16        `json:"vxlanPort,omitempty"`       // see Cluster
-	Managers        []string      `json:"managers"`                  // API addresses
-	ElectionTimeout time.Duration `json:"electionTimeout,omitempty"` // for managers
+	OtherGossipKeys [][]byte       `json:"otherGossipKeys,omitempty"`
+	Epoch           uint64         `json:"epoch,omitempty"` // see Group
+	Pool            string         `json:"pool"`
+	VXLANPort       uint16         `json:"vxlanPort,omitempty"`       // see Cluster
+	Managers        []string       `json:"managers"`                  // API addresses
+	ElectionTimeout time.Duration  `json:"electionTimeout,omitempty"` // for managers
+	Protocol        ProtocolNumber `json:"protocol,omitempty"`        // the leader's
 }
 
 // AddToGroupRequest adds an admitted manager, whose Raft already answers, to the Raft group. It

@@ -12,7 +12,7 @@ type LogOptions struct {
 	Details    bool      `json:",omitempty"` // the log driver's labels and variables before each line
 	// Access selects a front door's requests to the service with this full name, instead of all output.
 	Access string `json:",omitempty"`
-	// Resume continues a stream that broke. It replaces Tail and Since, which then serve only older managers.
+	// Resume continues a stream that broke. It replaces Tail and Since.
 	Resume *LogResume `json:",omitempty"`
 }
 
@@ -53,6 +53,6 @@ type LogChunk struct {
 	TaskID TaskID    `json:"taskID,omitempty"`
 	Node   string    `json:"node,omitempty"` // hostname
 	Stderr bool      `json:"stderr,omitempty"`
-	At     time.Time `json:"at,omitzero"` // by the node's clock; zero: unknown, as from older nodes
+	At     time.Time `json:"at,omitzero"` // by the node's clock; zero: unknown
 	Data   []byte    `json:"data"`
 }

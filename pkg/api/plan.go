@@ -1,7 +1,6 @@
 package api
 
-// PlanRequest asks what another request would do. One of the requests is set. This is a procedure of its
-// own, and no flag of the others: an older leader would ignore the flag, and make the change.
+// PlanRequest asks what another request would do. One of the requests is set.
 type PlanRequest struct {
 	Deploy       *DeployRequest       `json:"deploy,omitempty"`
 	SetService   *SetServiceRequest   `json:"setService,omitempty"`

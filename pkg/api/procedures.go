@@ -128,8 +128,9 @@ var (
 	CallReboot       = unary[RebootRequest, RebootProgress]("/orch.cluster/Reboot", AccessAdmin, ByLeader, Writes)
 )
 
-// CallMayRepeat succeeds if there is a leader, and a write with an unknown outcome can be repeated safely.
-var CallMayRepeat = unary[Empty, Empty]("/orch.cluster/MayRepeat", AccessAnyone, ByLeader, Reads)
+// CallLeader succeeds if there is a leader, and says what all nodes understand. Clients ask before their first write, and
+// before they repeat one with an unknown outcome.
+var CallLeader = unary[Empty, ClusterProtocol]("/orch.cluster/MayRepeat", AccessAnyone, ByLeader, Reads)
 
 // Answered by managers to users, about the cluster.
 var (

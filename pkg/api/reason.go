@@ -5,8 +5,8 @@ import "strings"
 // ReasonCode classifies a text that is stored for users: Task.Reason, Task.Moving, the Message of a task or an update,
 // or an event of a task. Programs branch on the code, never on the text.
 //
-// The code is stored as the text's first words, because managers of all versions read these words, and an older one
-// would drop a field. So these words never change. The words after them may.
+// The code is stored as the text's first words, in the states of all
+// releases. So these words never change. The words after them may.
 type ReasonCode string
 
 const (

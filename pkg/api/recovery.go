@@ -21,10 +21,9 @@ type RestoreRequest struct {
 	Key           string `json:"key"`
 	AdvertiseAddr string `json:"advertiseAddr,omitempty"` // empty: the address of the default route
 	Force         bool   `json:"force,omitempty"`         // even if managers of the cluster answer
-	// Rehearse makes the cluster a Rehearsal. A daemon that lacks CallRestored ignores it, so callers ask that first.
+	// Rehearse makes the cluster a Rehearsal.
 	Rehearse bool `json:"rehearse,omitempty"`
-	// Isolate keeps the tasks of the rehearsal from calling the outside. It needs Rehearse. An older daemon ignores
-	// it, so callers ask for RestoredCluster.CanIsolate first.
+	// Isolate keeps the tasks of the rehearsal from calling the outside. It needs Rehearse.
 	Isolate bool `json:"isolate,omitempty"`
 	CACredentials
 }
@@ -35,17 +34,16 @@ type RestoreFromStoreRequest struct {
 	Store   StoreLocation `json:"store"`
 	Cluster string        `json:"cluster,omitempty"` // a prefix of its ID; needed if the store has several
 	At      time.Time     `json:"at,omitzero"`       // selects the newest state at that time
-	// Epoch selects among clusters with one ID. A daemon that lacks CallRestored ignores it.
+	// Epoch selects among clusters with one ID.
 	Epoch *uint64 `json:"epoch,omitempty"`
 }
 
 // RestoredCluster says what is left to do after a restore.
 type RestoredCluster struct {
-	Saved     time.Time `json:"saved"` // when the state was saved
-	Rehearsal bool      `json:"rehearsal,omitempty"`
-	Isolated  bool      `json:"isolated,omitempty"`
-	// CanIsolate is set in each response to CallRestored of a daemon that knows RestoreRequest.Isolate.
-	CanIsolate bool `json:"canIsolate,omitempty"`
+	Saved      time.Time `json:"saved"` // when the state was saved
+	Rehearsal  bool      `json:"rehearsal,omitempty"`
+	Isolated   bool      `json:"isolated,omitempty"`
+	CanIsolate bool      `json:"canIsolate,omitempty"` // see For06
 	// Lost are the former nodes that are no members any more: the managers, and the workers that did not answer.
 	Lost []LostNode `json:"lost,omitempty"`
 	// Volumes were only on lost nodes, are needed by tasks, and have a backup. Unsaved ones have none.
@@ -71,6 +69,8 @@ type Group struct {
 	Leader NodeID `json:"leader,omitempty"` // as the manager knows it; empty: none
 	Term   uint64 `json:"term"`             // of the newest log entry
 	Last   Index  `json:"last"`             // index of the newest log entry
+
+	Protocol ProtocolNumber `json:"protocol,omitempty"` // the manager's
 }
 
 // NewerThan reports whether g's log has entries that o's lacks.

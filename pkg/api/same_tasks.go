@@ -20,8 +20,7 @@ func (s *ServiceSpec) SameConstraints(next *ServiceSpec) bool {
 // the list of the image's platforms do not matter.
 //
 // An upgrade of orch restarts no task. So Same ignores what version 0.1 leaves out: names without a
-// value in Env, options of a tmpfs, and the task's user as the owner of a file. While both versions are in
-// use, they come and go: leaders and command lines of 0.1 remove them from a spec. If a user adds or
+// value in Env, options of a tmpfs, and the task's user as the owner of a file. If a user adds or
 // removes such a name, that applies from the next restart.
 func (t TaskSpec) Same(next TaskSpec) bool {
 	next.RegistryAuth, next.Pin.Platforms = t.RegistryAuth, t.Pin.Platforms

@@ -25,10 +25,9 @@ type Service struct {
 	// Previous is the spec that a rollback returns to. Nil before the first update and after a
 	// rollback.
 	Previous *ServiceSpec `json:"previous,omitempty"`
-	// PreviousUndone: a rollback has led away from Previous, so only Docker's API returns to it. Older managers drop it.
+	// PreviousUndone: a rollback has led away from Previous, so only Docker's API returns to it.
 	PreviousUndone bool `json:"previousUndone,omitempty"`
 	// PreviousPorts is set if the ports have changed since the last update. A rollback then undoes only that.
-	// Older managers drop it.
 	PreviousPorts *[]Port `json:"previousPorts,omitempty"`
 	// Deployed is the spec of the stack's last deploy, if a user has changed the service since.
 	Deployed *ServiceSpec `json:"deployed,omitempty"`
@@ -37,7 +36,7 @@ type Service struct {
 
 	// NoDeps: the last change of the tasks does not wait for dependencies; see Passes.
 	NoDeps bool `json:"noDeps,omitempty"`
-	// Rebalance: the service was scaled down, and the leader has yet to spread its tasks. Older managers drop it.
+	// Rebalance: the service was scaled down, and the leader has yet to spread its tasks.
 	Rebalance bool `json:"rebalance,omitempty"`
 
 	// GaveRoutes: another stack has taken routes from the service since its last deploy. The front door stays
@@ -45,7 +44,7 @@ type Service struct {
 	GaveRoutes bool `json:"gaveRoutes,omitempty"`
 
 	// SharedPaths are the node paths with a database's files that are on a network file system, in Spec and Previous.
-	// The leader has asked the nodes. Older managers drop it.
+	// The leader has asked the nodes.
 	SharedPaths []string `json:"sharedPaths,omitempty"`
 
 	// Refreshed is when the registry was last asked for the image, with PullRefresh.
@@ -57,7 +56,7 @@ type Service struct {
 	Ports []Port `json:"ports,omitempty"`
 	// Past holds the ports of replaced versions that still have tasks; see Target.
 	Past []PastPorts `json:"past,omitempty"`
-	// Kept has the addresses that slots keep for their next tasks, sorted by slot. Older managers drop it.
+	// Kept has the addresses that slots keep for their next tasks, sorted by slot.
 	Kept []KeptAddr `json:"keptAddrs,omitempty"`
 	// HookRun is set by the leader if Spec.OnAddressChange is. An address hook gets no task without it.
 	HookRun *HookRun `json:"hookRun,omitempty"`

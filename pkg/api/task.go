@@ -41,14 +41,14 @@ type Task struct {
 	// Expects has the data that the task must find on its node. It is set together with the node.
 	Expects []ExpectedVolume `json:"expects,omitempty"`
 	// MustBeReachable is set for a task of an update whose earlier version has served clients. The task fails if it
-	// listens only on loopback. Older leaders do not set it, and older nodes ignore it.
+	// listens only on loopback.
 	MustBeReachable bool `json:"mustBeReachable,omitempty"`
 
 	CreatedAt time.Time `json:"createdAt"`
 	// NotBefore delays the start of a restarted task.
 	NotBefore time.Time `json:"notBefore,omitzero"`
 	// FoundNode is when a task that had found no node got one during an update. The update's deadline for the task
-	// begins then. Older leaders do not store it.
+	// begins then.
 	FoundNode time.Time `json:"foundNode,omitzero"`
 	// ReadySince and DrainingSince are when the leader changed the endpoint's state; EndedAt is
 	// when it learned of the task's end.
@@ -56,10 +56,9 @@ type Task struct {
 	DrainingSince time.Time `json:"drainingSince,omitzero"`
 	EndedAt       time.Time `json:"endedAt,omitzero"`
 	// FirstReady is set if the slot's previous task has ended on purpose. It is when the first task of that row
-	// became ready. Older leaders do not store it.
+	// became ready.
 	FirstReady time.Time `json:"firstReady,omitzero"`
-	// ForgottenExits counts the exits in a row just before this task, whose own tasks were deleted. Older leaders do
-	// not store it.
+	// ForgottenExits counts the exits in a row just before this task, whose own tasks were deleted.
 	ForgottenExits int `json:"forgottenExits,omitempty"`
 
 	// Fetch asks the node to pull the successor's image while this task still serves.
@@ -70,7 +69,7 @@ type Task struct {
 	Moving string `json:"moving,omitempty"`
 
 	// Successor is set if new clients may wait for this task: its slot has served before, and is in no crash loop.
-	// Followed is set if the task ends, and its slot has yet to get another. Older leaders set neither.
+	// Followed is set if the task ends, and its slot has yet to get another.
 	Successor bool `json:"successor,omitempty"`
 	Followed  bool `json:"followed,omitempty"`
 	// ClosedRound repeats Status.Closing once every live node has the closed endpoint in its kernel.
@@ -253,26 +252,25 @@ type TaskStatus struct {
 	FetchError string `json:"fetchError,omitempty"`
 	// ExposedPort is the lowest TCP port that the container exposes. 0: none, or it is unknown.
 	ExposedPort uint16 `json:"exposedPort,omitempty"`
-	// Restarts records the restarts that the task's node made by itself. Older leaders do not store them.
+	// Restarts records the restarts that the task's node made by itself.
 	Restarts Restarts `json:"restarts,omitzero"`
 	// Kept comes with Removed: the node still has the exited container, for its files and its log. Older
 	// leaders do not store it.
 	Kept bool `json:"kept,omitempty"`
 	// Ran is how long the process of a complete task has run. It is 0 if the task's healthcheck has never passed.
-	// Older nodes and leaders leave it 0 too.
 	Ran time.Duration `json:"ran,omitempty"`
-	// OutOfMemory is set once the kernel has killed one of the task's processes. Older nodes and leaders never set it.
+	// OutOfMemory is set once the kernel has killed one of the task's processes.
 	OutOfMemory bool `json:"outOfMemory,omitempty"`
-	// Listens says where the task has listened while it was ready. Older nodes and leaders leave it empty.
+	// Listens says where the task has listened while it was ready.
 	Listens ListenScope `json:"listens,omitempty"`
 	// AwaitsPeers is set for a Successor that has listened for some seconds without becoming ready. It may need other
-	// tasks to call it. Older nodes and leaders never set it.
+	// tasks to call it.
 	AwaitsPeers bool `json:"awaitsPeers,omitempty"`
 	// Closing asks the leader to close the task's endpoint, because the stop signal is due. It counts these requests,
-	// and 0 withdraws one. Older nodes and leaders leave it 0.
+	// and 0 withdraws one.
 	Closing int `json:"closing,omitempty"`
 	// Files says which volumes had files when the task last ran. Before that, it is from the slot's last task on the
-	// node. Older nodes and leaders leave it empty.
+	// node.
 	Files VolumeFiles `json:"files,omitzero"`
 }
 

@@ -71,7 +71,6 @@ type UpdateStatus struct {
 	// Restarts: the update only restarts the tasks. Service.Previous is still the spec before the last real one.
 	Restarts bool `json:"restarts,omitempty"`
 	// NoWayBack: a rollback to Service.Previous has failed before this update, so only a user may try that again.
-	// Older managers drop it.
 	NoWayBack bool `json:"noWayBack,omitempty"`
 	// Verdict is set by the leader if the new tasks have served clients clearly worse. Resuming clears it.
 	Verdict *Verdict `json:"verdict,omitempty"`

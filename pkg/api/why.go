@@ -22,7 +22,6 @@ type Why struct {
 	Services []ServiceOpinion `json:"services,omitempty"` // that could run on a node, but do not
 	At       time.Time        `json:"at"`                 // by the manager's clock
 
-	// Older managers send no codes.
 	Code       ProblemCode `json:"code,omitempty"`       // of a service or a node
 	ReasonCode ReasonCode  `json:"reasonCode,omitempty"` // of a task's reason, or else of its message
 }
@@ -55,10 +54,9 @@ type RebalanceRequest struct {
 
 // Rebalancing lists the moves, planned or started.
 type Rebalancing struct {
-	Moves []TaskMove `json:"moves"`
-	Busy  bool       `json:"busy,omitempty"` // a rebalancing is in progress
-	// Singles repeats the field of the request, which an older leader ignores.
-	Singles bool `json:"singles,omitempty"`
+	Moves   []TaskMove `json:"moves"`
+	Busy    bool       `json:"busy,omitempty"`    // a rebalancing is in progress
+	Singles bool       `json:"singles,omitempty"` // see For06
 }
 
 // TaskMove replaces a task by one on another node. The new task starts before the old one stops.

@@ -20,9 +20,6 @@ func TestCanaryChecks(t *testing.T) {
 			t.Errorf("got %v, want an error that says %q", err, want)
 		}
 	}
-	c.changeNode("n1", func(n *api.Node) { n.Info.Features = nil })
-	refused(c.file(web+"}}"), "upgrade n1 first")
-	c.changeNode("n1", func(n *api.Node) { n.Info = n.Info.WithFeatures() })
 	refused(c.file(web+", volumes: ['data:/data']}}\nvolumes: {data: {}}"), "two tasks must not write to the volume")
 	refused(c.file(web+"}, agent: {image: a, network_mode: 'service:web'}}"), "shares its network")
 
@@ -45,9 +42,6 @@ func TestCanaryChecks(t *testing.T) {
 			t.Errorf("steps (-want +got):\n%s", diff)
 		}
 		c.settle()
-	}
-	if got := c.snap().Format(); got != api.FormatRecords {
-		t.Errorf("format %d: an older manager would drop the canary", got)
 	}
 	refused(steer(api.SteerPromote), "has no canary that waits")
 	planned(release(2), api.StepStart)

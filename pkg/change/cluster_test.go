@@ -52,7 +52,7 @@ func newCluster(t testing.TB, nodes int, seed uint64) *cluster {
 		changes = append(changes, api.Change{Node: &api.Node{
 			ID: api.NodeID(name), Hostname: name, Role: api.RoleManager, State: api.NodeReady, Availability: api.AvailabilityActive,
 			Addr: netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}),
-			Info: api.NodeInfo{EngineVersion: "28", MemoryBytes: 16 << 30}.WithFeatures(),
+			Info: api.NodeInfo{EngineVersion: "28", MemoryBytes: 16 << 30},
 		}})
 	}
 	c.commit(changes...)

@@ -65,24 +65,18 @@ func TestKeepReplicas(t *testing.T) {
 
 // A service that the cluster would refuse today does not block changes of other things.
 func TestChecksOnlyWhatChanged(t *testing.T) {
-	c := newCluster(t, 3, 1)
-	c.do(c.file(stack("web: {image: 'web:1', x-orch: {http: 'shop.internal:80'}}")))
-	c.changeNode("n3", func(n *api.Node) { n.Info.FrontDoor, n.Info.Features = false, nil })
-	if _, err := c.plan(c.file(stack("web: {image: 'web:2', x-orch: {http: 'shop.internal:80'}}"))); err != nil {
+	c := newCluster(t, 1, 1)
+	file := func(web string) change.Edit {
+		return c.file("services: {web: {" + web + "}}\nnetworks: {default: {driver_opts: {encrypted: 'true'}}}")
+	}
+	c.changeNode("n1", func(n *api.Node) { n.Info.Encryption = &api.Encryption{} })
+	c.do(file("image: 'web:1'"))
+	c.changeNode("n1", func(n *api.Node) { n.Info.Encryption = &api.Encryption{Lacks: "no WireGuard"} })
+	if _, err := c.plan(file("image: 'web:2'")); err != nil {
 		t.Errorf("a new image: %v", err)
 	}
-	if _, err := c.plan(c.file(stack("web: {image: 'web:1', x-orch: {http: 'new.internal:80'}}"))); err == nil || !strings.Contains(err.Error(), "n3") {
-		t.Errorf("a new host name while n3 has no front door: %v", err)
-	}
-}
-
-func TestFirstRouteRaisesTheFormat(t *testing.T) {
-	c := newCluster(t, 1, 1)
-	for i, host := range []string{"shop.internal", "new.internal"} {
-		warnings := strings.Join(c.do(c.file(stack("web: {image: 'web:1', x-orch: {http: '"+host+":80'}}"))).Warnings, "\n")
-		if strings.Contains(warnings, "can no longer read the state") != (i == 0) {
-			t.Errorf("%s: %q", host, warnings)
-		}
+	if _, err := c.plan(file("image: 'web:1', ports: ['80:80']")); err == nil || !strings.Contains(err.Error(), "n1 (no WireGuard)") {
+		t.Errorf("a new port while n1 cannot encrypt: %v", err)
 	}
 }
 

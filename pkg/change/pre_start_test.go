@@ -105,17 +105,6 @@ func TestStepsGoWithTheirService(t *testing.T) {
 	has()
 }
 
-func TestHooksNeedUpgradedNodes(t *testing.T) {
-	c := newCluster(t, 1, 1)
-	c.changeNode("n1", func(n *api.Node) { n.Info.Features = nil })
-	for _, key := range []string{"pre_start", "post_start", "pre_stop"} {
-		_, err := c.plan(c.file("services: {web: {image: web, " + key + ": [{command: x}]}}"))
-		if want := "`pre_start`, `post_start` or `pre_stop` needs orch 0.3: upgrade n1 first"; !strings.HasSuffix(fmt.Sprint(err), want) {
-			t.Errorf("%s: %v", key, err)
-		}
-	}
-}
-
 func TestPlanHidesVariablesOfHooks(t *testing.T) {
 	c := newMigrating(t)
 	c.do(c.web("web:1", ""))

@@ -73,8 +73,7 @@ func runSpec(spec *api.ServiceSpec, id api.ServiceID, run *api.Run) api.ServiceS
 	if len(run.Command) > 0 {
 		task.Attended.Command = run.Command
 	}
-	// Older nodes do not know Attended, and would start the program without its user.
-	task.Entrypoint, task.Command = []string{"orch run: upgrade orch on this node"}, nil
+	task.Entrypoint, task.Command = nil, nil // Attended has them
 	placement := spec.Placement
 	placement.Preferences, placement.MaxReplicasPerNode = nil, 0
 	out := api.ServiceSpec{

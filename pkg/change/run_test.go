@@ -18,10 +18,10 @@ func TestRunSpec(t *testing.T) {
 		Task: api.TaskSpec{Image: "i", Entrypoint: []string{"start"}, Command: []string{"serve"}, Env: []string{"A=1", "B=2"}, Singleton: true, Mounts: []api.Mount{{Target: "/data"}}},
 	}
 	got := runSpec(&spec, "abcdefgh", &api.Run{Command: []string{"migrate"}, Env: []string{"A=3"}, NoDeps: true, Console: api.Console{TTY: true}})
-	if len(got.Name) > maxRunName || !strings.HasSuffix(got.Name, "_run_abcdef") || len(got.Task.Entrypoint) != 1 {
+	if len(got.Name) > maxRunName || !strings.HasSuffix(got.Name, "_run_abcdef") {
 		t.Errorf("%+v", got)
 	}
-	got.Name, got.Task.Entrypoint = "", nil
+	got.Name = ""
 	want := api.ServiceSpec{
 		Mode: api.ModeReplicatedJob, Replicas: 1, Networks: []string{"net"}, Links: spec.Links, EndpointMode: api.EndpointDNSRR, Restart: api.RestartPolicy{Condition: api.RestartNone},
 		Task: api.TaskSpec{Image: "i", Env: []string{"A=3", "B=2"}, Mounts: []api.Mount{{Target: "/data"}}, Health: &api.Healthcheck{Test: []string{"NONE"}},

@@ -145,10 +145,6 @@ func servesPath(spec *api.TaskSpec) bool {
 var clusterFacts = []func(*api.Service) bool{
 	hasRoutes,
 	func(svc *api.Service) bool { return svc.Spec.HasNetRules() },
-	func(svc *api.Service) bool { return svc.Spec.HasListRules() },
-	func(svc *api.Service) bool {
-		return svc.Spec.HasAccessRules() || svc.Previous.HasAccessRules() || svc.Deployed.HasAccessRules()
-	},
 }
 
 // witnesses returns one bystander for each of the clusterFacts that the rehearsed services may lack.

@@ -81,7 +81,6 @@ func callAnyhow(t *testing.T, c *rpc.Client, procedure string) error {
 func TestEveryProcedureIsAudited(t *testing.T) {
 	s := newSite(t)
 	must(s.Replica.Commit(deadline(t), withKeys(s.Replica.Snapshot())))
-	must(s.Replica.Commit(deadline(t), withFeatures(s.Replica.Snapshot())))
 	keys := []string{api.CallJoinTokens.Path, api.CallBackup.Path, api.CallStoreKey.Path, api.CallCapture.Path}
 	var cursor audit.Cursor
 	for i, procedure := range procedures(func(p api.Procedure) bool { return p.By != api.ByNode }) {
@@ -116,7 +115,6 @@ func TestEveryProcedureIsAudited(t *testing.T) {
 
 func TestAuditHasChangesOfAccess(t *testing.T) {
 	s, ctx := newSite(t), deadline(t)
-	must(s.Replica.Commit(ctx, withFeatures(s.Replica.Snapshot())))
 	alice := s.client(must(s.addUser(t, api.AddUserRequest{Name: "alice", Role: api.UserAdmin}))).Client
 	own := newKeyed()
 	access := must(rpc.Do(ctx, alice, api.CallAddUser, &api.AddUserRequest{Name: "bob", Role: api.UserAdmin, Request: own.request}))
@@ -245,7 +243,7 @@ func (g *group) copyTrails(t *testing.T) {
 // answered the calls.
 func TestAuditAcrossManagers(t *testing.T) {
 	t.Parallel()
-	g := upToDate(t)
+	g := activeGroup(t)
 	g.copyTrails(t)
 	first := g.leader(t)
 	via := g.followers(t)[0].node.APIAddr()

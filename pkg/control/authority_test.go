@@ -32,7 +32,7 @@ func (s *site) renewed(t *testing.T, j *joiner) {
 
 func (s *site) reportIssuer(t *testing.T, client *rpc.Client, id api.NodeID, issuer string) {
 	t.Helper()
-	if _, err := rpc.Do(deadline(t), client, api.CallReport, &api.Report{Node: id, Info: &api.NodeInfo{Issuer: issuer}}); err != nil {
+	if _, err := rpc.Do(deadline(t), client, api.CallReport, &api.Report{Node: id, Info: new(api.NodeInfo{Issuer: issuer}.WithProtocol())}); err != nil {
 		t.Fatal(err)
 	}
 }

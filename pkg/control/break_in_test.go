@@ -40,7 +40,6 @@ var (
 func newBreakInSite(t *testing.T) *site {
 	t.Helper()
 	s := newSite(t)
-	must(s.Replica.Commit(deadline(t), newerFounder(s.Replica.Snapshot())))
 	return s
 }
 
@@ -153,7 +152,6 @@ func TestBreakInOfAnUnknownNode(t *testing.T) {
 // Compromised managers, the leader among them, never receive the secrets that replace theirs.
 func TestNewSecretsDoNotReachCompromisedManagers(t *testing.T) {
 	g := newGroup(t, 5)
-	g.commit(t, newerFounder)
 	lost, trusted := []*peer{g.leader(t), g.followers(t)[0]}, g.followers(t)[1]
 	before := lost[0].Replica.Snapshot().Cluster
 	until(t, "the break-in is ended", func() error {
@@ -176,7 +174,6 @@ func TestNewSecretsDoNotReachCompromisedManagers(t *testing.T) {
 
 func TestBreakInChangesNothingIfItCannotLockOut(t *testing.T) {
 	g := newGroup(t, 3)
-	g.commit(t, newerFounder)
 	m, lost, other := g.leader(t), g.followers(t)[0], g.followers(t)[1]
 	ada := newAdmin(t, m.Server, "ada")
 	awaitIndex(t, m, lost)
@@ -252,7 +249,6 @@ func TestBreakInWithAnExternalCA(t *testing.T) {
 	s := newSite(t)
 	first, second := cfssl.Start(t, "first"), cfssl.Start(t, "second")
 	s.moveOutside(t, first)
-	must(s.Replica.Commit(deadline(t), newerFounder(s.Replica.Snapshot())))
 	lost := s.member(t, api.RoleManager)
 	before := s.Replica.Snapshot().Cluster
 	progress := must(callLocally(deadline(t), s.Server, api.CallEndBreakIn, breakInOf(lost.node.Hostname)))

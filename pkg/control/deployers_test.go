@@ -17,13 +17,7 @@ type pipeline struct {
 
 func newPipeline(t *testing.T, grants ...api.Grant) pipeline {
 	g := newGroup(t, 1)
-	g.commit(t, func(snap *api.Snapshot) []api.Change {
-		changes := withFeatures(snap)
-		for _, c := range changes {
-			c.Node.Availability = api.AvailabilityActive
-		}
-		return changes
-	})
+	g.commit(t, activateAll)
 	m := g.leader(t)
 	m.registry.Store(true)
 	user := api.AddUserRequest{Name: "ci", Role: api.UserDeployer, Scope: &api.Scope{Stacks: []string{"shop"}, Grants: grants}}

@@ -23,7 +23,6 @@ func pulledAlways(version string) *api.DeployRequest {
 // afterRegistryLoss returns a manager that has made these deploys, and then no longer reaches the registry.
 func afterRegistryLoss(t *testing.T, deploys ...*api.DeployRequest) *peer {
 	manager := newGroup(t, 1).leader(t)
-	must(manager.Replica.Commit(deadline(t), withFeatures(manager.Replica.Snapshot())))
 	manager.registry.Store(true)
 	for _, req := range deploys {
 		must(manager.Services.Deploy(onSocket(deadline(t)), req))

@@ -13,7 +13,6 @@ import (
 func TestScaleWithSidecars(t *testing.T) {
 	s, ctx := newSite(t), deadline(t)
 	node := *api.Sorted(s.Replica.Snapshot().Nodes)[0]
-	node.Info.NetworkModes = true
 	changes := []api.Change{{Node: &node}}
 	for name, replicas := range map[string]int{"vpn": 3, "all": 3, "few": 1, "other": 3, "run": 1} {
 		svc := &api.Service{ID: api.ServiceID(name), Spec: spec("app_" + name)}

@@ -6,7 +6,6 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/netip"
@@ -23,17 +22,19 @@ import (
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
-// upToDate returns a group whose managers report today's features, and have an image.
-func upToDate(t *testing.T) *group {
+func activateAll(snap *api.Snapshot) (changes []api.Change) {
+	for _, n := range snap.Nodes {
+		next := *n
+		next.Availability = api.AvailabilityActive
+		changes = append(changes, api.Change{Node: &next})
+	}
+	return changes
+}
+
+// activeGroup returns a group whose managers take tasks, and have an image.
+func activeGroup(t *testing.T) *group {
 	g := newGroup(t, 3)
-	g.commit(t, func(snap *api.Snapshot) (changes []api.Change) {
-		for _, n := range snap.Nodes {
-			next := *n
-			next.Info, next.Availability = next.Info.WithFeatures(), api.AvailabilityActive
-			changes = append(changes, api.Change{Node: &next})
-		}
-		return changes
-	})
+	g.commit(t, activateAll)
 	for _, p := range g.managers {
 		p.image.Store(&api.ImageStatus{ID: "sha256:1"})
 	}
@@ -96,7 +97,7 @@ var needNodes = []string{
 // A write that is sent again to the next leader has the same response, and changes nothing.
 func TestRepeatedWrites(t *testing.T) {
 	t.Parallel()
-	g := upToDate(t)
+	g := activeGroup(t)
 	worker := &api.Node{ID: "w", Hostname: "w", Role: api.RoleWorker, State: api.NodeDown}
 	g.commit(t, func(*api.Snapshot) []api.Change { return []api.Change{{Node: worker}} })
 	job := spec("blog_job")
@@ -267,40 +268,26 @@ func (g *group) user(t *testing.T, req api.AddUserRequest, addrs ...string) *rpc
 // A deployer's client loses the answer to a removal, and gets it from another manager.
 func TestLostAnswer(t *testing.T) {
 	t.Parallel()
-	for _, older := range []bool{false, true} {
-		t.Run(fmt.Sprint("an older manager: ", older), func(t *testing.T) {
-			g := upToDate(t)
-			leader := g.leader(t)
-			var deployed atomic.Bool
-			first := lossy(t, leader.node.APIAddr(), func() bool { return deployed.Load() && leader.Replica.Snapshot().ServiceByName("blog_web") == nil })
-			client := g.user(t, api.AddUserRequest{Name: "ci", Role: api.UserDeployer, Scope: &api.Scope{Stacks: []string{"blog"}}}, first)
-			web := spec("blog_web")
-			web.Replicas = 0
-			must(rpc.Do(deadline(t), leader.client, api.CallDeploy, &api.DeployRequest{Stack: "blog", Services: []api.ServiceSpec{web}, Resolve: api.ResolveNever}))
-			must(rpc.Do(deadline(t), client, api.CallStacks, &api.Empty{})) // learns the other managers
-			if older {
-				g.commit(t, func(snap *api.Snapshot) []api.Change {
-					next := *snap.Nodes[g.followers(t)[0].node.ID]
-					next.Info.Features = nil
-					return []api.Change{{Node: &next}}
-				})
-			}
-			deployed.Store(true)
-			res, err := rpc.Do(deadline(t), client, api.CallRemoveServices, &api.RemoveServicesRequest{Services: []string{"blog_web"}})
-			switch {
-			case older && (err == nil || !strings.Contains(err.Error(), "check whether the change was made")):
-				t.Errorf("got %+v, %v; want an unknown outcome", res, err)
-			case !older && (err != nil || len(res.Services) != 1):
-				t.Errorf("got %+v, %v; want the removed service", res, err)
-			}
-		})
+	g := activeGroup(t)
+	leader := g.leader(t)
+	var deployed atomic.Bool
+	first := lossy(t, leader.node.APIAddr(), func() bool { return deployed.Load() && leader.Replica.Snapshot().ServiceByName("blog_web") == nil })
+	client := g.user(t, api.AddUserRequest{Name: "ci", Role: api.UserDeployer, Scope: &api.Scope{Stacks: []string{"blog"}}}, first)
+	web := spec("blog_web")
+	web.Replicas = 0
+	must(rpc.Do(deadline(t), leader.client, api.CallDeploy, &api.DeployRequest{Stack: "blog", Services: []api.ServiceSpec{web}, Resolve: api.ResolveNever}))
+	must(rpc.Do(deadline(t), client, api.CallStacks, &api.Empty{})) // learns the other managers
+	deployed.Store(true)
+	res, err := rpc.Do(deadline(t), client, api.CallRemoveServices, &api.RemoveServicesRequest{Services: []string{"blog_web"}})
+	if err != nil || len(res.Services) != 1 {
+		t.Errorf("got %+v, %v; want the removed service", res, err)
 	}
 }
 
 // A user's client leaves a manager that has no leader, if another one answers.
 func TestClientLeavesAManagerWithoutLeader(t *testing.T) {
 	t.Parallel()
-	g := upToDate(t)
+	g := activeGroup(t)
 	alone := g.followers(t)[0]
 	client := g.user(t, api.AddUserRequest{Name: "ann", Role: api.UserAdmin}, alone.node.APIAddr(), g.followers(t)[1].node.APIAddr())
 	must(rpc.Do(deadline(t), client, api.CallStacks, &api.Empty{}))

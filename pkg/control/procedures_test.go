@@ -66,21 +66,10 @@ func withKeys(snap *api.Snapshot) []api.Change {
 	return []api.Change{{Cluster: &next}}
 }
 
-// withFeatures stands in for the first reports of nodes of this version.
-func withFeatures(snap *api.Snapshot) (changes []api.Change) {
-	for _, n := range snap.Nodes {
-		next := *n
-		next.Info = n.Info.WithFeatures()
-		changes = append(changes, api.Change{Node: &next})
-	}
-	return changes
-}
-
 // Before a consistent read, the leader commits an empty entry.
 func TestConsistentReads(t *testing.T) {
 	s := newSite(t)
 	must(s.Replica.Commit(deadline(t), withKeys(s.Replica.Snapshot())))
-	must(s.Replica.Commit(deadline(t), withFeatures(s.Replica.Snapshot())))
 	client := rpc.NewPool(s.sec).Manager(s.addr)
 	for _, procedure := range userReads() {
 		before := s.Replica.Raft.Stats().LastIndex
@@ -98,7 +87,6 @@ func TestStaleReads(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 2)
 	g.commit(t, withKeys)
-	g.commit(t, withFeatures)
 	g.commit(t, func(snap *api.Snapshot) []api.Change {
 		next := *snap.Cluster
 		next.LeaseTimeout = time.Second

@@ -40,7 +40,7 @@ func TestReportedAddressRefused(t *testing.T) {
 		{"another", "192.0.2.9:2377", ""},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			req := &api.Report{Node: worker.node.ID, Addr: netip.MustParseAddrPort(tt.addr), Info: &api.NodeInfo{}}
+			req := &api.Report{Node: worker.node.ID, Addr: netip.MustParseAddrPort(tt.addr), Info: new(api.NodeInfo{}.WithProtocol())}
 			_, err := rpc.Do(deadline(t), worker.client, api.CallReport, req)
 			seen, _ := s.Tracker.Contact(worker.node.ID)
 			at := s.Replica.Snapshot().Nodes[worker.node.ID].APIAddr()
@@ -191,7 +191,7 @@ func TestReportAsksForAQuorum(t *testing.T) {
 func TestInfoStamp(t *testing.T) {
 	s := newSite(t)
 	worker := s.member(t, api.RoleWorker)
-	info := api.NodeInfo{}.WithFeatures()
+	info := api.NodeInfo{Kernel: "another"}.WithProtocol()
 	report := func() api.InfoStamp {
 		req := &api.Report{Node: worker.node.ID, Info: &info}
 		return must(rpc.Do(deadline(t), worker.client, api.CallReport, req)).Stored

@@ -74,7 +74,7 @@ func New(cfg Config) *Server {
 	for _, subject := range []interface{ Serve(*rpc.Mux) }{s.Services, s.Images, s.Resources, s.Attach, s.Observe, s.Members, s.Settings, s.Agents} {
 		subject.Serve(s.mux)
 	}
-	rpc.Serve(s.mux, api.CallMayRepeat, s.mayRepeat)
+	rpc.Serve(s.mux, api.CallLeader, s.protocol)
 	for _, f := range m.Features {
 		if f.ServeManager != nil {
 			f.ServeManager(s.mux, m)

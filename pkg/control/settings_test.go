@@ -72,7 +72,7 @@ func TestUpdateFrontDoor(t *testing.T) {
 	}
 	must(s.Resources.CreateFile(ctx, &api.CreateFileRequest{Spec: api.FileSpec{Class: api.ClassSecret, Name: "dns", Data: []byte("{}")}}))
 	email, all := "ops@example.com", []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0")}
-	if res := must(update(api.HTTPChange{DNS: &accounts, Email: &email, TrustedProxies: &all})); len(res.Warnings) != 2 { // the first is about the format
+	if res := must(update(api.HTTPChange{DNS: &accounts, Email: &email, TrustedProxies: &all})); len(res.Warnings) != 1 {
 		t.Errorf("everybody is trusted without a warning: %q", res.Warnings)
 	}
 	want := api.HTTPSettings{Email: email, TrustedProxies: all, DNS: accounts}
@@ -112,7 +112,7 @@ func TestReportReturnsGossipKeys(t *testing.T) {
 	worker := s.member(t, api.RoleWorker)
 	report := func(ring string) [][]byte {
 		t.Helper()
-		req := &api.Report{Node: worker.node.ID, Info: &api.NodeInfo{GossipRing: ring}}
+		req := &api.Report{Node: worker.node.ID, Info: new(api.NodeInfo{GossipRing: ring}.WithProtocol())}
 		return must(rpc.Do(deadline(t), worker.client, api.CallReport, req)).GossipKeys
 	}
 	first := s.Replica.Snapshot().Cluster.GossipRing()

@@ -52,7 +52,7 @@ func (p *peer) whileHeld(t *testing.T, calls int, call func(i int), meanwhile fu
 func TestRepeatedWritesOfOneEntry(t *testing.T) {
 	t.Parallel()
 	const writes = 4
-	g := upToDate(t)
+	g := activeGroup(t)
 	deploy := &api.DeployRequest{Stack: "blog", Resolve: api.ResolveNever}
 	for i := range writes {
 		deploy.Services = append(deploy.Services, spec(fmt.Sprint("blog_", i)))
@@ -110,7 +110,7 @@ func TestRepeatedWritesOfOneEntry(t *testing.T) {
 // A leader that loses its term during a write may refuse it for a wrong reason. The client gets the next leader's answer.
 func TestRefusalOfADeposedLeader(t *testing.T) {
 	t.Parallel()
-	g := upToDate(t)
+	g := activeGroup(t)
 	old := g.leader(t)
 	remove := &api.RemoveServicesRequest{Services: []string{"late"}}
 	if _, err := rpc.Do(deadline(t), old.client, api.CallRemoveServices, remove); api.CodeOf(err) != api.CodeNotFound {

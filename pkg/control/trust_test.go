@@ -181,6 +181,7 @@ func newJoiner() *joiner {
 	nextPort++
 	return &joiner{keyed: newKeyed(), node: api.Node{
 		ID: api.NodeID(newID()), Hostname: fmt.Sprint("node", nextPort), Addr: netip.AddrFrom4([4]byte{127, 0, byte(nextPort >> 8), byte(nextPort)}), APIPort: nextPort, GossipPort: 7946,
+		Info: api.NodeInfo{}.WithProtocol(),
 		// The managers must ignore these:
 		Role: api.RoleManager, State: api.NodeReady, Labels: map[string]string{"zone": "mine"}, Meta: api.Meta{Modified: 1},
 	}}

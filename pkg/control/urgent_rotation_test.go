@@ -269,7 +269,6 @@ func raftAnswers(own *pki.Credentials, to *peer) bool {
 
 func TestRaftRefusesARemovedManager(t *testing.T) {
 	g := newGroup(t, 3)
-	g.commit(t, newerFounder)
 	m, removed := g.leader(t), g.followers(t)[0]
 	answers, end := raftProbe(removed.sec.Credentials(), m)
 	defer end()
@@ -285,17 +284,9 @@ func TestRaftRefusesARemovedManager(t *testing.T) {
 	}
 }
 
-// newerFounder makes a cluster one that this version has created.
-func newerFounder(snap *api.Snapshot) []api.Change {
-	next := *snap.Cluster
-	next.FounderFormat = api.NewestFormat
-	return append(withFeatures(snap), api.Change{Cluster: &next})
-}
-
 // A connection without traffic ends at the node's next look.
 func TestIdleConnectionOfARemovedManagerEnds(t *testing.T) {
 	g := newGroup(t, 3)
-	g.commit(t, newerFounder)
 	m, removed := g.leader(t), g.followers(t)[0]
 	idle := must(rpc.DialRaft(deadline(t), securityOf(removed.sec.Credentials()), m.node.APIAddr()))
 	defer idle.Close()
@@ -416,7 +407,6 @@ func TestRotationOutlastsTheLastRenewal(t *testing.T) {
 // An older leader admits a removed node again, and keeps the record of its removal.
 func TestRaftAnswersAReadmittedManager(t *testing.T) {
 	g := newGroup(t, 1)
-	g.commit(t, newerFounder)
 	m, joining := g.leader(t), g.start(t, api.RoleManager)
 	g.commit(t, func(snap *api.Snapshot) []api.Change {
 		record := must(api.RemovedNodes.Put(snap, string(joining.node.ID), &api.RemovedNode{}))

@@ -46,12 +46,6 @@ func may(t *testing.T, c *rpc.Client, procedure string) bool {
 func TestDeployerAccount(t *testing.T) {
 	s, scope := newSite(t), &api.Scope{Stacks: []string{"shop"}}
 	add := api.AddUserRequest{Name: "ci", Role: api.UserDeployer, Scope: scope}
-	if _, err := s.addUser(t, add); err == nil || !strings.Contains(err.Error(), "upgrade first first") {
-		t.Fatalf("with a manager of version 0.2: %v", err)
-	}
-	self := *s.Replica.Snapshot().Nodes[s.Node]
-	self.Info = self.Info.WithFeatures()
-	must(s.Replica.Commit(deadline(t), []api.Change{{Node: &self}}))
 	for _, wrong := range []api.AddUserRequest{
 		{Role: api.UserAdmin, Scope: scope}, {Role: api.UserDeployer},
 		{Role: api.UserDeployer, Scope: &api.Scope{Stacks: scope.Stacks, Grants: []api.Grant{"path=/srv/*"}}},
@@ -61,8 +55,8 @@ func TestDeployerAccount(t *testing.T) {
 			t.Errorf("%+v: %v", wrong, err)
 		}
 	}
-	if ci := must(s.addUser(t, add)); len(ci.Warnings) != 1 || s.Replica.Snapshot().Format() != api.FormatRecords {
-		t.Errorf("format %d, warnings %q", s.Replica.Snapshot().Format(), ci.Warnings)
+	if ci := must(s.addUser(t, add)); len(ci.Warnings) > 0 {
+		t.Errorf("warnings: %q", ci.Warnings)
 	}
 	must(s.Members.UpdateUser(deadline(t), &api.UpdateUserRequest{Name: "ci", Add: api.Scope{Stacks: []string{"blog"}, Grants: []api.Grant{"port=25"}}, Remove: *scope}))
 	ci := must(s.addUser(t, api.AddUserRequest{Name: "ci", Renew: true}))

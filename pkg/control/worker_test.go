@@ -31,7 +31,7 @@ func TestConstraintsThatAWorkerCannotForge(t *testing.T) {
 	worker, claimed := newJoiner(), map[string]string{"trusted": "yes"}
 	worker.node.Hostname, worker.node.Role, worker.node.Labels = manager.Hostname, api.RoleManager, claimed
 	must(s.join(t, worker, s.tokens(t).Worker))
-	info := &api.NodeInfo{OS: "plan9", Arch: "mips", EngineVersion: "28", EngineLabels: claimed}
+	info := new(api.NodeInfo{OS: "plan9", Arch: "mips", EngineVersion: "28", EngineLabels: claimed}.WithProtocol())
 	must(rpc.Do(deadline(t), worker.client, api.CallReport, &api.Report{Node: worker.node.ID, Info: info, Addr: netip.MustParseAddrPort("127.0.0.77:1")}))
 
 	want := map[api.Constraint]bool{

@@ -18,7 +18,6 @@ func TestAllocationsOfAWrite(t *testing.T) {
 	for services, limit := range map[int]float64{64: 1400, 640: 2050} {
 		t.Run(fmt.Sprint(services, " services"), func(t *testing.T) {
 			s, ctx := newSite(t), deadline(t)
-			must(s.Replica.Commit(ctx, withFeatures(s.Replica.Snapshot())))
 			stack := &api.DeployRequest{Stack: "shop", Resolve: api.ResolveNever}
 			for i := range services {
 				spec := api.ServiceSpec{Name: fmt.Sprint("shop_s", i), Mode: api.ModeReplicated, Task: api.TaskSpec{Image: "none"}}

@@ -143,7 +143,7 @@ func putHomes(snap *api.Snapshot, service string, homes []Home) []api.Change {
 	if len(homes) == 0 {
 		return homeRecords.Delete(snap, service)
 	}
-	changes, _ := homeRecords.Put(snap, service, &homes) // it fails only beside a much older manager, or after a newer one
+	changes, _ := homeRecords.Put(snap, service, &homes) // a newer version's record stays as it is
 	return changes
 }
 

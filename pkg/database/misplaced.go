@@ -190,7 +190,7 @@ func (l layout) strayVolume(meant *api.Mount) string {
 	}
 	declaredIsUsed := l.declared != nil && l.files.Filled.Has(l.declared.Target)
 	for _, target := range l.anonymous {
-		hidesDeclared := l.declared != nil && isWithin(target, l.declared.Target) // an older node tells no more
+		hidesDeclared := l.declared != nil && isWithin(target, l.declared.Target)
 		isUsedInstead := l.files.Filled.Has(target) && !declaredIsUsed && !l.mayBeFromShell(target, meant)
 		if dataDir.MatchString(target) && (hidesDeclared || isUsedInstead) {
 			return target

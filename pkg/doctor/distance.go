@@ -13,8 +13,6 @@ import (
 const (
 	// farFrom is the longest round trip that the manual advises.
 	farFrom = 50 * time.Millisecond
-	// pingsFailFrom is the round trip from which the pings of gossip may all be late. They wait for 100 ms.
-	pingsFailFrom = 90 * time.Millisecond
 	// mostFarNamed bounds the nodes in one sentence.
 	mostFarNamed = 5
 )
@@ -98,9 +96,4 @@ func distant(n end, trips map[end]time.Duration) Finding {
 	f := bad(Warn, do, "%s is far away: a round trip takes %s. Near 100 ms, nodes may suspect each other although they are healthy", n.name, enumerate(texts))
 	f.Node = n.name
 	return f
-}
-
-// isTooFarToPing reports whether the distance alone explains a failed test of gossip by UDP.
-func (f *node) isTooFarToPing(p api.PeerFacts) bool {
-	return p.GossipUDPError != "" && !p.GossipUDPWaited && f.roundTrips[end{p.Node, p.Hostname}] >= pingsFailFrom
 }

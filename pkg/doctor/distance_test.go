@@ -24,7 +24,7 @@ func spread(change func(from string, p *api.PeerFacts), delays ...int) *api.Answ
 			}
 			peer := peer
 			peer.Hostname = fmt.Sprint("n", j+1)
-			peer.Node, peer.GossipUDPWaited = api.NodeID(peer.Hostname), true
+			peer.Node = api.NodeID(peer.Hostname)
 			peer.RoundTrip = time.Duration(delays[i]+delays[j])*time.Millisecond + time.Microsecond
 			if change != nil {
 				change(name, &peer)
@@ -40,12 +40,6 @@ func TestDistance(t *testing.T) {
 	closed := func(from string, p *api.PeerFacts) {
 		if from == "n1" && p.Hostname == "n2" {
 			p.GossipUDPError = "no response"
-		}
-	}
-	older := func(from string, p *api.PeerFacts) { // n2 is
-		p.GossipUDPError, p.GossipUDPWaited = "no response", false
-		if from == "n2" {
-			p.RoundTrip = 0
 		}
 	}
 	slowOnce := func(from string, p *api.PeerFacts) {
@@ -74,11 +68,6 @@ func TestDistance(t *testing.T) {
 		"distant and closed": {spread(closed, 0, 125), []string{
 			"fail n1: n2 does not answer on 7946/udp (gossip): no response",
 			"warn n2: n2 is far away: a round trip takes 125 ms to n1",
-		}},
-		"distant and older": {spread(older, 0, 125), []string{"warn n2: n2 is far away: a round trip takes 125 ms to n1"}},
-		"near, older and closed": {spread(older, 0, 0), []string{
-			"fail n1: n2 does not answer on 7946/udp (gossip): no response",
-			"fail n2: n1 does not answer on 7946/udp (gossip): no response",
 		}},
 	} {
 		var got []string

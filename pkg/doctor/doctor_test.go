@@ -197,8 +197,6 @@ func TestFaults(t *testing.T) {
 				Do: "add --checksum-offload=false to ORCH_OPTS in /etc/default/orch, and `systemctl restart orch`, or create the cluster with another port (`orch init --vxlan-port`)"}},
 		{"no forwarding", func(f *api.NodeFacts) { f.Forwarding = false },
 			Finding{Check: "forwarding", See: seeNoAnswer, Level: Fail, Found: "net.ipv4.ip_forward is 0: tasks reach nothing outside the cluster, and published ports may not answer", Do: "`sysctl -w net.ipv4.ip_forward=1`, and find out what turned it off"}},
-		{"firewall of an older version", func(f *api.NodeFacts) { f.FirewallDrop = "filter/FORWARD" },
-			Finding{Check: "forwarding", See: seeNoAnswer, Level: Warn, Found: "the chain filter/FORWARD drops forwarded packets: tasks reach nothing outside the cluster", Do: "accept the tasks' devices in that chain: `iptables -I FORWARD -i orc+ -j ACCEPT`, and the same with -o"}},
 		{"clock", func(f *api.NodeFacts) { f.Clock.Ahead = 5 * time.Second },
 			Finding{Check: "clock", See: seeClocks, Level: Warn, Found: "5s ahead of the manager's", Do: "`timedatectl set-ntp true` on every node, or run another time service, such as chrony"}},
 		{"engine", func(f *api.NodeFacts) { f.EngineError = "no such file" },

@@ -16,8 +16,6 @@ func forwarding(f *node) []Finding {
 		return []Finding{ok("on, and a rule for the tasks' devices in DOCKER-USER limits their calls to the outside")}
 	case slices.ContainsFunc(f.Blocked, forTasks):
 		return Firewall(slices.DeleteFunc(slices.Clone(f.Blocked), func(b api.Blocked) bool { return !forTasks(b) }))
-	case f.FirewallDrop != "": // from a node with a version that says no more
-		return []Finding{bad(Warn, "accept the tasks' devices in that chain: `iptables -I FORWARD -i orc+ -j ACCEPT`, and the same with -o", "the chain %s drops forwarded packets: tasks reach nothing outside the cluster", f.FirewallDrop)}
 	}
 	if f.FirewallError != "" {
 		return []Finding{ok("on; not tested whether the firewall lets tasks connect to the outside: %s", f.FirewallError)}

@@ -20,10 +20,6 @@ func ports(f *node) []Finding {
 			out = append(out, bad(Fail, f.adviceOnUnreachable(p), "%s (%s) answers on no port: %s", p.Hostname, p.Addr, p.APIError))
 			continue
 		}
-		if f.isTooFarToPing(p) {
-			p.GossipUDPError = ""
-			out = append(out, ok("%d/udp (gossip) of %s is not tested: the round trip is too long for the test of an older orch", p.GossipPort, p.Hostname))
-		}
 		for _, port := range []struct {
 			number   uint16
 			protocol string

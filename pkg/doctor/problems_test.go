@@ -55,7 +55,7 @@ const stableCodes = `no-leader record-unreadable rehearsal node-down node-behind
 tasks-failing tasks-waiting server-exited fails-clients route-broken job-failed job-hangs job-schedule-invalid volume-lost volume-outdated
 volume-filling mirror-down mirror-single mirror-differed
 transfer-stuck backup-failed backup-overdue backup-empty backups-missing verify-failed state-not-saved store-not-pruned address-unheld address-held-twice
-address-conflict address-hook-failed no-entrance rules-ignored notify-failed
+address-conflict address-hook-failed no-entrance notify-failed
 database-shared database-unfenced database-misplaced
 replica-ejected path-broken table-full
 mirror-no-image certificate-not-replaced reboot-unfinished

@@ -10,7 +10,7 @@ import (
 )
 
 // CallPlaceFiles looks into a directory of the node. It fails if the node cannot tell, as for a volume with a driver.
-// Package volumes answers it, and older nodes do not. It has no row in pkg/api, so only managers may call it.
+// Package volumes answers it. It has no row in pkg/api, so only managers may call it.
 var CallPlaceFiles = api.UnaryCall[database.Place, PlaceFiles]{Path: "/orch.agent/PlaceFiles"}
 
 // PlaceFiles says whether a directory has files. A missing directory has none.

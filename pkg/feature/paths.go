@@ -9,8 +9,8 @@ import (
 	"github.com/orch-dev/orch/pkg/find"
 )
 
-// CallNetworkPaths returns the paths that are on a network file system of the node. Package volumes answers it, and
-// older nodes do not. It has no row in pkg/api, so only managers may call it.
+// CallNetworkPaths returns the paths that are on a network file system of the node. Package volumes answers it.
+// It has no row in pkg/api, so only managers may call it.
 var CallNetworkPaths = api.UnaryCall[api.Paths, api.Paths]{Path: "/orch.agent/NetworkPaths"}
 
 // AskPaths asks the nodes whether the database servers among the services keep their files on a network file system.

@@ -72,8 +72,7 @@ func (e Evidence) Examine(pool netip.Prefix, view *api.Snapshot) *api.PoolFacts 
 type allocation struct {
 	services map[netip.Addr]string // by the addresses in use
 	cursor   netip.Addr
-	// wrapped: an address is behind the cursor, so any may have been used. Managers before version 0.4
-	// do not send the cursor, with the same result.
+	// wrapped: an address is behind the cursor, so any may have been used.
 	wrapped bool
 }
 

@@ -12,7 +12,7 @@ import (
 // addresses of their peers. Service.Kept has the address of the slot's last task. The next task gets that
 // address if the last one is known to have ended before the next one has its node.
 //
-// A kept address is a preference, not a claim in the store. An older leader ignores it, and a full pool
+// A kept address is a preference, not a claim in the store. A full pool
 // gives it to another task.
 
 // slot is a slot of any service.

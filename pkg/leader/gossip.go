@@ -42,7 +42,7 @@ func planGossipKey(snap *api.Snapshot, now time.Time, rand io.Reader) []api.Chan
 	}
 	next := *snap.Cluster
 	switch waits := len(Rekeying(snap)) > 0; {
-	case waits && next.GossipStepUntil.IsZero(): // an older leader has begun the step
+	case waits && next.GossipStepUntil.IsZero(): // a step of version 0.5 has no end
 		next.GossipStepUntil = now.Add(gossipStepWait)
 		return []api.Change{{Cluster: &next}}
 	case waits && now.Before(next.GossipStepUntil):

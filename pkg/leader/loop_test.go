@@ -303,3 +303,23 @@ func setAll(t *testing.T, r *Replica, status api.TaskStatus) {
 		t.Fatal(err)
 	}
 }
+
+// Nothing else on a leader may see an old state.
+func TestLeaderMigratesBeforeItLeads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		first, _ := lead(t)
+		if _, err := first.Commit(t.Context(), []api.Change{{Cluster: &api.Cluster{ID: "c", Pool: api.DefaultPool}}}); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		if first.Snapshot().Cluster.VolumesRecorded {
+			t.Fatal("the state is migrated before the next term")
+		}
+		if err := New(first, NewTracker(), nil, nil, rand.Reader, time.Now, slog.New(slog.DiscardHandler)).begin(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if !first.Snapshot().Cluster.VolumesRecorded {
+			t.Error("the term begins with an old state")
+		}
+	})
+}

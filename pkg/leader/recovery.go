@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/internal/migration"
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
@@ -15,7 +16,8 @@ import (
 // through gossip. Only in a cluster that has had a break-in does a replacement of that key go on, because the intruder
 // may know the key. If self was ready it stays ready, because a node that is down loses its tasks.
 func PlanAlone(snap *api.Snapshot, self *api.Node, epoch uint64, now time.Time) []api.Change {
-	recorded := volume.PlanRewind(snap, now) // so that tasks wait for volumes on the previous managers
+	migrated := migration.Plan(snap, now)
+	recorded := api.Merge(migrated, volume.PlanRewind(snap.With(migrated), now)) // so that tasks wait for volumes on the previous managers
 	cluster := *snap.With(recorded).Cluster
 	cluster.Epoch, cluster.GossipKeySince = epoch, now
 	if !hasHadBreakIn(snap) {

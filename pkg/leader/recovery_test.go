@@ -81,7 +81,7 @@ func TestPlanAloneKeepsGossipKey(t *testing.T) {
 // Raft, and all nodes its mirrors.
 func TestPlanAloneForgetsItsOwnRemoval(t *testing.T) {
 	self := &api.Node{ID: "m", Hostname: "m", Role: api.RoleManager}
-	snap := (&api.Snapshot{}).With([]api.Change{{Cluster: &api.Cluster{FounderFormat: api.NewestFormat}}, {Node: self}})
+	snap := (&api.Snapshot{}).With([]api.Change{{Cluster: &api.Cluster{}}, {Node: self}})
 	snap = snap.With(snap.RemoveNodes(at(0), self))
 	if len(api.RemovedNodes.Encoded(snap)) != 1 {
 		t.Fatal("the removal has no record")
@@ -94,7 +94,7 @@ func TestPlanAloneForgetsItsOwnRemoval(t *testing.T) {
 
 // A recovery just after `orch node rm --compromised` must not keep the gossip key that the intruder knows.
 func TestPlanAloneReplacesACompromisedGossipKey(t *testing.T) {
-	self := &api.Node{ID: "m", Hostname: "m", Role: api.RoleManager, Info: api.NodeInfo{}.WithFeatures()}
+	self := &api.Node{ID: "m", Hostname: "m", Role: api.RoleManager}
 	snap := (&api.Snapshot{}).With([]api.Change{{Cluster: &api.Cluster{NextGossipKey: []byte("next")}}, {Node: self}})
 	if snap.With(PlanAlone(snap, self, 1, at(0))).Cluster.NextGossipKey != nil {
 		t.Error("an ordinary replacement goes on")

@@ -89,9 +89,14 @@ func (r *Replica) Commit(ctx context.Context, changes []api.Change) (api.Index, 
 	return r.commit(ctx, changes, nil)
 }
 
-// checkRules refuses changes that break the rules of volumes, that need a missing list, or that the nodes' data planes
-// have no room for.
+// checkRules refuses changes that break the rules of volumes, that need a missing list, that older nodes would
+// drop, or that the nodes' data planes have no room for.
 func checkRules(snap *api.Snapshot, changes []api.Change, consent volume.Consent) error {
+	if added := api.AdditionsStoredBy(changes); len(added) > 0 {
+		if err := snap.Protocol().Allows(added); err != nil {
+			return err
+		}
+	}
 	if err := volume.Check(snap, changes, consent); err != nil {
 		return err
 	}

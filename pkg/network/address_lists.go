@@ -17,7 +17,7 @@ type AddressList struct {
 }
 
 // ListRecords has one record for each list. Its ID is the list's name.
-var ListRecords = api.RecordKind[AddressList]{Name: api.ListKind, Format: api.FormatLists, Shared: true}
+var ListRecords = api.RecordKind[AddressList]{Name: api.ListKind, Shared: true}
 
 // Lists has lists by name. A list that is missing has no addresses.
 type Lists map[api.ListName]*AddressList

@@ -14,7 +14,7 @@ type Blocks map[netip.Prefix]int64
 
 // BlockRecords has the cluster's blocks, spread over a few records by their addresses. So a new block neither
 // rewrites all others, nor do many blocks slow down each change of the state.
-var BlockRecords = api.RecordKind[Blocks]{Name: api.BlockKind, Format: api.FormatRules, Shared: true}
+var BlockRecords = api.RecordKind[Blocks]{Name: api.BlockKind, Shared: true}
 
 // Blocklist decodes the blocks and the blocked lists of a series of states. The zero value is ready.
 type Blocklist struct {

@@ -37,7 +37,7 @@ func listsOf(svc *api.Service) []api.ListName {
 	}
 	names := svc.Spec.Lists()
 	mayRollBack := svc.Update != nil && (svc.Update.State == api.UpdateRunning || svc.Update.State == api.UpdatePaused)
-	if mayRollBack && svc.Previous != nil && svc.Previous.HasListRules() {
+	if mayRollBack && svc.Previous != nil && len(svc.Previous.Lists()) > 0 {
 		if back := svc.RolledBack("", time.Time{}); back != nil {
 			names = append(names, back.Spec.Lists()...)
 		}

@@ -40,7 +40,7 @@ func (b *base) findOriginal(ctx context.Context, id identity.Identity, own netip
 func (b *base) askForOriginal(ctx context.Context, id identity.Identity, own netip.Addr) netip.Addr {
 	ctx, cancel := context.WithTimeout(ctx, searchTimeout)
 	defer cancel()
-	report := &api.Report{Node: id.Node, Addr: netip.AddrPortFrom(own, b.ports(id.Self).API), HeedsOriginal: true}
+	report := &api.Report{Node: id.Node, Addr: netip.AddrPortFrom(own, b.ports(id.Self).API), HeedsOriginal: api.For06}
 	responses := make(chan *api.ReportResponse, len(id.Managers))
 	for _, addr := range id.Managers {
 		go func() {
@@ -76,7 +76,7 @@ type addressedReports struct {
 // Report implements agent.Managers.
 func (a addressedReports) Report(ctx context.Context, report *api.Report) (*api.ReportResponse, error) {
 	addressed := *report
-	addressed.Addr, addressed.HeedsOriginal = a.addr, true
+	addressed.Addr, addressed.HeedsOriginal = a.addr, api.For06
 	res, err := a.Directory.Report(ctx, &addressed)
 	if err == nil && res.Original.IsValid() {
 		a.yieldTo(res.Original)

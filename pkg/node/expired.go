@@ -9,6 +9,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/node/expiry"
+	"github.com/orch-dev/orch/pkg/node/recovery"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
@@ -63,7 +64,7 @@ func (m *member) certifySelf(ctx context.Context) error {
 	if err := m.expiry.Install(&expiry.Replacement{Certificate: *issued}); err != nil {
 		return err
 	}
-	if addr, epoch := m.findLater(ctx); addr != "" { // no manager answered this at the daemon's start
+	if addr, epoch := recovery.FindLater(m.id.Epoch(), m.askManagers(ctx)); addr != "" { // no manager answered this at the daemon's start
 		m.expel(addr, epoch)
 	}
 	return nil

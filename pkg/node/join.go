@@ -54,7 +54,7 @@ func (n *node) Init(ctx context.Context, req *api.InitRequest) (*api.InitRespons
 		ID: api.NewID(rand.Reader), Pool: pool, GossipKey: api.NewGossipKey(rand.Reader), GossipKeySince: time.Now(),
 		LeaseTimeout: n.Lease, CertificateLife: n.CertificateLife,
 		WorkerToken: api.NewID(rand.Reader), ManagerToken: api.NewID(rand.Reader), Return: req.Return,
-		VXLANPort: ownPort(chooseVXLANPort(req.VXLANPort, swarm)), FounderFormat: api.NewestFormat,
+		VXLANPort: ownPort(chooseVXLANPort(req.VXLANPort, swarm)), VolumesRecorded: true, FounderFormat: api.FounderFormatFor06,
 	}
 	if err := cmp.Or(cluster.ValidateSettings(), checkBeside(swarm, cluster)); err != nil {
 		return nil, err
@@ -89,8 +89,7 @@ func (n *node) Init(ctx context.Context, req *api.InitRequest) (*api.InitRespons
 	return res, nil
 }
 
-// ownPort returns the VXLAN port in its stored form: 0 for the default, so that nodes of version 0.1 can
-// join.
+// ownPort returns the VXLAN port in its stored form: 0 for the default.
 func ownPort(port uint16) uint16 {
 	if port == api.OverlayPort {
 		return 0
@@ -138,7 +137,11 @@ func (n *node) Join(ctx context.Context, req *api.JoinRequest) (*api.JoinRespons
 	if err != nil {
 		return nil, fmt.Errorf("join through %s: %w", token.Addr, err)
 	}
-	if err := accept(&id, admitted, swarm); err != nil {
+	err = accept(&id, admitted)
+	if err == nil {
+		err = checkAdmitting(ctx, id, admitted, token.Addr)
+	}
+	if err != nil {
 		return nil, withdraw(ctx, id, token.Addr, fmt.Errorf("join through %s: %w", token.Addr, err))
 	}
 	var blocked []api.Blocked
@@ -179,7 +182,7 @@ func (n *node) admit(ctx context.Context, id *identity.Identity, token pki.Token
 	if err != nil {
 		return nil, err
 	}
-	req := &api.AdmitRequest{Secret: token.Secret, Node: *n.describe(id, n.machine()), Request: request, AnyVXLANPort: true}
+	req := &api.AdmitRequest{Secret: token.Secret, Node: *n.describe(id, n.machine()), Request: request, AnyVXLANPort: api.For06}
 	if swarm != nil {
 		req.SwarmVXLANPort, used = swarm.VXLANPort, append(used, swarm.Networks...)
 	}
@@ -198,14 +201,11 @@ func (n *node) admit(ctx context.Context, id *identity.Identity, token pki.Token
 
 // accept completes id with a manager's answer, and fails if this node cannot use the answer. The certificate is set
 // first, because withdraw needs it.
-func accept(id *identity.Identity, admitted *api.AdmitResponse, swarm *docker.Swarm) error {
+func accept(id *identity.Identity, admitted *api.AdmitResponse) error {
 	id.ClusterID, id.Pool, id.VXLANPort = admitted.ClusterID, admitted.Pool, admitted.VXLANPort
 	id.GossipKey, id.OtherGossipKeys = admitted.GossipKey, admitted.OtherGossipKeys
 	id.Managers, id.ElectionTimeout, id.Epoch = admitted.Managers, admitted.ElectionTimeout, admitted.Epoch
 	if err := id.Certify(id.Key, admitted.Certificate); err != nil {
-		return err
-	}
-	if err := checkBeside(swarm, &api.Cluster{Pool: admitted.Pool, VXLANPort: admitted.VXLANPort}); err != nil { // older leaders do not check
 		return err
 	}
 	return checkBegun(id.Credentials().Certificate.Leaf, time.Now())

@@ -120,7 +120,7 @@ func (n *node) showObstacle(self identity.Self, from state, why string) state {
 		return nil
 	}
 	if next != from && why != "" {
-		n.log.Warn("this node waits for its address: " + why)
+		n.log.Warn("this node waits, because " + why)
 	}
 	return next
 }
@@ -136,6 +136,9 @@ func (m *member) excluded() error {
 
 // whyExcluded is refused, but also explains why a node has no contact with managers that may be up.
 func (m *member) whyExcluded() string {
+	if err := m.agent.OldManagers(); err != nil {
+		return oldManagers{err}.Error()
+	}
 	why, g := m.refused(), m.manager.Load()
 	switch {
 	case why != "" || !m.agent.Leaderless():

@@ -143,7 +143,7 @@ func (g *manager) dialRaft(ctx context.Context, addr string) (net.Conn, error) {
 	if err == nil || ctx.Err() != nil || !rpc.Refused(err) {
 		return conn, err
 	}
-	if later, epoch := recovery.FindLater(ctx, g.peers, g.id.Epoch(), addr); later != "" {
+	if later, epoch := recovery.FindLater(g.id.Epoch(), recovery.AskAt(ctx, g.peers, addr)); later != "" {
 		g.expel(addr, epoch)
 	}
 	return nil, err
@@ -152,20 +152,20 @@ func (g *manager) dialRaft(ctx context.Context, addr string) (net.Conn, error) {
 // laterTimeout is the delay of a manager's start while other managers are down.
 const laterTimeout = time.Second
 
-// findLater asks the known managers whether one of them is in a later epoch, and returns its address.
-func (b *base) findLater(ctx context.Context) (addr string, epoch uint64) {
+// askManagers asks the other known managers for their Raft groups.
+func (b *base) askManagers(ctx context.Context) []api.SurveyedManager {
 	ctx, cancel := context.WithTimeout(ctx, laterTimeout)
 	defer cancel()
 	id := b.id.Get()
 	others := slices.DeleteFunc(slices.Clone(id.Managers), func(addr string) bool { return addr == b.apiAddr(id.Self) })
-	return recovery.FindLater(ctx, b.peers, id.Epoch, others...)
+	return recovery.AskAt(ctx, b.peers, others...)
 }
 
 // group describes the Raft group from this manager's view.
 func (g *manager) group() (api.Group, error) {
 	leader, _, _ := g.raft.Leader()
 	last, term, err := g.raft.Newest()
-	return api.Group{Epoch: g.id.Epoch(), Leader: leader, Term: term, Last: last}, err
+	return api.Group{Epoch: g.id.Epoch(), Leader: leader, Term: term, Last: last, Protocol: api.ThisProtocol}, err
 }
 
 // describeGroup describes the Raft group to other managers. A node that is no member gets only the epoch,

@@ -32,7 +32,7 @@ func (n *node) Restored(context.Context, *api.Empty) (*api.RestoredCluster, erro
 	n.changing.Lock()
 	defer n.changing.Unlock()
 	restored := n.restored
-	restored.CanIsolate = true
+	restored.CanIsolate = api.For06
 	return &restored, nil
 }
 

@@ -10,14 +10,16 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/node/identity"
+	"github.com/orch-dev/orch/pkg/node/recovery"
 	"github.com/orch-dev/orch/pkg/seal"
+	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // A node is in one of six states. The functions below are the only transitions:
 //
 //	enroll          out -> joining -> member              orch init, orch join, orch cluster restore
 //	rejoin          joining -> member, locked or removed  the daemon starts
-//	                joining -> inactive -> joining        ... without its address, or as a copy
+//	                joining -> inactive -> joining        ... without its address, as a copy, or beside a manager that is too old
 //	yield           member -> inactive                    another machine runs as this node
 //	unlock          locked -> member or removed           orch unlock
 //	expel           member -> removed                     the cluster was recovered without this manager
@@ -45,7 +47,8 @@ type (
 	out struct{}
 	// joining: the node is in a cluster, and its parts are starting.
 	joining struct{}
-	// inactive: the machine lacks the node's address, or may be a copy of another. No part of a member runs.
+	// inactive: the machine lacks the node's address, may be a copy of another, or is a manager beside one that is too
+	// old. No part of a member runs.
 	inactive struct{ why string }
 	// locked: a manager waits for the cluster's unlock key.
 	locked struct{}
@@ -166,21 +169,35 @@ func (n *node) enroll(id identity.Identity, join func(*member) error) error {
 }
 
 // rejoin makes a node that was a member before the start of the daemon a member again. It
-// waits for the node's address first.
+// waits for the node's address first, and for the end of managers that are too old.
 func (n *node) rejoin(ctx context.Context) error {
+	self := n.id.Get().Self
 	addr, err := n.findAddr(ctx)
 	if err != nil || !addr.IsValid() {
 		return err
 	}
+	var at state = joining{}
+	for ; at != nil && ctx.Err() == nil; wait.Sleep(ctx, searchPause) {
+		err := n.rejoinAt(addr, at)
+		if !errors.As(err, new(oldManagers)) {
+			return err
+		}
+		at = n.showObstacle(self, at, err.Error())
+	}
+	return nil
+}
+
+// rejoinAt is one attempt of rejoin, from the state in which the node has waited.
+func (n *node) rejoinAt(addr netip.Addr, from state) error {
 	n.changing.Lock()
 	defer n.changing.Unlock()
-	if n.current() != (joining{}) {
+	if n.current() != from {
 		return nil // the node has left the cluster while it waited
 	}
 	if err := n.recordPlace(addr); err != nil {
 		return err
 	}
-	err = n.resume(nil)
+	err := n.resume(nil)
 	if errors.Is(err, seal.ErrLocked) {
 		n.log.Warn("this manager is locked: give it the cluster's unlock key with `orch unlock`")
 		n.set(locked{})
@@ -249,8 +266,12 @@ func (n *node) resume(key seal.UnlockKey) error {
 		if err := n.settleEpoch(); err != nil {
 			return err
 		}
-		if addr, epoch := n.findLater(n.ctx); addr != "" {
+		others := n.askManagers(n.ctx)
+		if addr, epoch := recovery.FindLater(n.id.Epoch(), others); addr != "" {
 			return n.expel(addr, epoch)
+		}
+		if err := n.checkOtherManagers(n.ctx, others); err != nil {
+			return err
 		}
 	}
 	m := n.newMember()

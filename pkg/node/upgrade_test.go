@@ -95,15 +95,13 @@ func TestUpgrade(t *testing.T) {
 	}
 }
 
+// firstWithBackup is the index of the first of the releasedStates that has a backup.
+const firstWithBackup = 3
+
 // TestReleasedBackup reads the backups that releases have made of these states.
 func TestReleasedBackup(t *testing.T) {
-	for name, format := range map[string]api.Format{
-		"da97939": api.FormatRoutes, "12b7936-format4": api.FormatAccess, "12b7936": api.FormatRecords,
-		"cb3ba01-format6": api.FormatRules, "cb3ba01": api.FormatMirrors, "cb3ba01-rehearsal": api.FormatRecords,
-		"97ace29": api.FormatLists, "97ace29-reboot": api.FormatRecords, "97ace29-rehearsal": api.FormatRecords,
-		"f3650d3": api.FormatLogins, "f3650d3-reboot": api.FormatRecords, "f3650d3-rehearsal": api.FormatRecords,
-		"f3650d3-shutdown": api.FormatRecords, "f3650d3-break-in": api.FormatRecords,
-	} {
+	for _, release := range releasedStates[firstWithBackup:] {
+		name := release.name
 		t.Run(name, func(t *testing.T) {
 			f, err := os.Open(released.File(t, name+".backup"))
 			if err != nil {
@@ -120,9 +118,6 @@ func TestReleasedBackup(t *testing.T) {
 			}
 			if diff := cmp.Diff(released.Objects(t, name), saved.Snapshot(), asStored); diff != "" {
 				t.Errorf("the state (-released +now):\n%s", diff)
-			}
-			if got := saved.Snapshot().Format(); got != format {
-				t.Errorf("the state has format %d, want %d", got, format)
 			}
 		})
 	}

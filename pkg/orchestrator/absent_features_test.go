@@ -9,14 +9,6 @@ import (
 
 func isAway(n *api.Node) { n.State, n.Absence = api.NodeDown, api.AbsenceMachine }
 
-func currentCluster(nodes int) *cluster {
-	c := newCluster(nodes)
-	for id := range c.snap.Nodes {
-		c.changeNode(id, func(n *api.Node) { n.Info = n.Info.WithFeatures() })
-	}
-	return c
-}
-
 // runningTasks describes the tasks that run.
 func (c *cluster) runningTasks() (names []string) {
 	for _, t := range api.Sorted(c.snap.Tasks) {
@@ -34,7 +26,7 @@ func serverOnShare(s *api.ServiceSpec) {
 
 // A global server has another slot on a node that joins later. That slot waits for the directory.
 func TestAbsentServerDoesNotReturnBesideAnother(t *testing.T) {
-	c := currentCluster(1)
+	c := newCluster(1)
 	c.service("db", func(s *api.ServiceSpec) { serverOnShare(s); s.Mode = api.ModeGlobal })
 	c.rest(t)
 	c.commit([]api.Change{{Node: node(1)}})
@@ -53,7 +45,7 @@ func TestAbsentServerDoesNotReturnBesideAnother(t *testing.T) {
 }
 
 func TestAbsentServerOfADrainedNodeIsNotTakenBack(t *testing.T) {
-	c := currentCluster(2)
+	c := newCluster(2)
 	c.changeNode("n1", func(n *api.Node) { n.Availability = api.AvailabilityDrain })
 	c.service("db", func(s *api.ServiceSpec) { serverOnShare(s); s.Mode = api.ModeGlobal })
 	c.rest(t)
@@ -72,7 +64,7 @@ func TestAbsentServerOfADrainedNodeIsNotTakenBack(t *testing.T) {
 
 // The canary shares a slot with an old task, but does not replace it.
 func TestCanaryDoesNotReplaceAnAbsentTask(t *testing.T) {
-	c := currentCluster(2)
+	c := newCluster(2)
 	c.service("app", func(s *api.ServiceSpec) { s.Canary, s.Placement.MaxReplicasPerNode = &api.Canary{}, 1 })
 	c.rest(t)
 	old := api.Sorted(c.snap.Tasks)[0]
@@ -87,7 +79,7 @@ func TestCanaryDoesNotReplaceAnAbsentTask(t *testing.T) {
 }
 
 func TestUpdateOfAnAbsentTaskRollsBack(t *testing.T) {
-	c := currentCluster(1)
+	c := newCluster(1)
 	c.service("app", func(s *api.ServiceSpec) {
 		s.Update.FailureAction, s.Update.Monitor, s.Restart.MaxAttempts = "rollback", 5*time.Second, 2
 	})
@@ -127,7 +119,7 @@ func TestUnreportedAbsentTaskHoldsNoOtherService(t *testing.T) {
 }
 
 func TestSingletonWaitsForAStoppingOrphan(t *testing.T) {
-	c := currentCluster(1)
+	c := newCluster(1)
 	c.service("app", nil)
 	c.rest(t)
 	old := api.Sorted(c.snap.Tasks)[0]

@@ -14,9 +14,6 @@ func withAbsentTask(t *testing.T, spec func(*api.ServiceSpec)) (*cluster, *api.T
 	t.Helper()
 	c := newCluster(2)
 	c.fenced = func(api.NodeID) bool { return true }
-	for id := range c.snap.Nodes {
-		c.changeNode(id, func(n *api.Node) { n.Info = n.Info.WithFeatures() })
-	}
 	c.service("app", spec)
 	c.rest(t)
 	tasks := api.Sorted(c.snap.Tasks)
@@ -49,7 +46,6 @@ func TestTaskOfAReturningNode(t *testing.T) {
 		"replaced later":         {spec: oneOnEachNode, meanwhile: func(c *cluster) { c.commit([]api.Change{{Node: node(2)}}) }},
 		"singleton":              {spec: func(s *api.ServiceSpec) { s.Task.Singleton = true }},
 		"scaled away":            {spec: oneOnEachNode, meanwhile: func(c *cluster) { c.service("app", func(s *api.ServiceSpec) { s.Replicas = 0 }) }},
-		"its node is downgraded": {spec: oneOnEachNode, meanwhile: func(c *cluster) { c.changeNode("n0", func(n *api.Node) { n.Info.Features = nil }) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, before := withAbsentTask(t, tt.spec)

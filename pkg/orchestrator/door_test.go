@@ -6,13 +6,9 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// The front door of a dead node keeps its address until the node returns, also if the node's version cannot reclaim it.
-// Other tasks lose theirs.
+// The front door of a dead node keeps its address until the node returns. Other tasks lose theirs.
 func TestLostFrontDoor(t *testing.T) {
 	c := newCluster(2)
-	for id := range c.snap.Nodes {
-		c.changeNode(id, func(n *api.Node) { n.Info.FrontDoor = true })
-	}
 	c.service("door", func(s *api.ServiceSpec) { s.Mode, s.Task.Door = api.ModeGlobal, true })
 	c.service("web", func(s *api.ServiceSpec) { s.Mode = api.ModeGlobal })
 	c.settle(func() {})

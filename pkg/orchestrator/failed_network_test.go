@@ -94,7 +94,7 @@ func TestTasksAvoidAFailedNetwork(t *testing.T) {
 	}
 	c.failNetwork("n1", "no memory")
 	want("tasks were assigned before the report", 4, 0)
-	c.changeNode("n1", func(n *api.Node) { n.Rebalance, n.Info = true, n.Info.WithFeatures() })
+	c.changeNode("n1", func(n *api.Node) { n.Rebalance = true })
 	want("a rebalance", 4, 0)
 	c.setAvailability("n0", api.AvailabilityDrain)
 	want("the other node is drained", 4, 0)
@@ -156,7 +156,6 @@ func TestGlobalSlotWaitsForTheNetwork(t *testing.T) {
 // The owner serves while it waits, so its sidecar must run too.
 func TestSidecarWaitsWithItsOwner(t *testing.T) {
 	c := newCluster(1)
-	c.changeNode("n0", func(n *api.Node) { n.Info.NetworkModes = true })
 	c.service("web", nil)
 	c.service("app", func(s *api.ServiceSpec) {
 		s.Networks, s.EndpointMode, s.Task.NetworkMode = nil, api.EndpointNone, api.NetworkOf("blog_web")

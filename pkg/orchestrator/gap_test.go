@@ -112,7 +112,6 @@ func TestNoStateOfAReplacementRefusesClients(t *testing.T) {
 // A sidecar stops first, and may be the server. So the endpoint stays closed until the node of its owner opens it.
 func TestOwnerOpensTheEndpointAfterItsSidecar(t *testing.T) {
 	c := newCluster(1)
-	c.changeNode("n0", func(n *api.Node) { n.Info.NetworkModes = true })
 	c.service("db", nil)
 	c.settle(func() {})
 	owner := c.newestTask().ID

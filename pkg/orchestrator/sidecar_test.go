@@ -34,9 +34,6 @@ func checkPairs(t *rapid.T, c *cluster, settled bool) {
 func TestSidecarsFollow(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := newCluster(3)
-		for id := range c.snap.Nodes {
-			c.changeNode(id, func(n *api.Node) { n.Info.NetworkModes = true })
-		}
 		global := rapid.Bool().Draw(t, "global")
 		spec := func(s *api.ServiceSpec) {
 			if s.Replicas = 2; global {
@@ -107,9 +104,6 @@ func TestSidecarsFollow(t *testing.T) {
 // An update of a sidecar, and a restart of one of its tasks, leave its owner alone.
 func TestUpdateOfSidecarAlone(t *testing.T) {
 	c := newCluster(2)
-	for id := range c.snap.Nodes {
-		c.changeNode(id, func(n *api.Node) { n.Info.NetworkModes = true })
-	}
 	c.service("vpn", nil)
 	c.service("web", func(s *api.ServiceSpec) {
 		s.Networks, s.EndpointMode, s.Task.NetworkMode = nil, api.EndpointNone, api.NetworkOf("blog_vpn")
@@ -145,9 +139,6 @@ func TestUpdateOfSidecarAlone(t *testing.T) {
 // On a paused node, a global sidecar is updated and starts again after a crash, while its owner runs.
 func TestSidecarOnPausedNode(t *testing.T) {
 	c := newCluster(2)
-	for id := range c.snap.Nodes {
-		c.changeNode(id, func(n *api.Node) { n.Info.NetworkModes = true })
-	}
 	c.service("vpn", func(s *api.ServiceSpec) { s.Mode, s.Replicas = api.ModeGlobal, 0 })
 	c.service("web", func(s *api.ServiceSpec) {
 		s.Mode, s.Replicas = api.ModeGlobal, 0
@@ -178,9 +169,6 @@ func TestSidecarOnPausedNode(t *testing.T) {
 // An update of the owner waits for the sidecars of its new tasks, so that the sidecar always has a running task.
 func TestUpdateWaitsForSidecars(t *testing.T) {
 	c := newCluster(3)
-	for id := range c.snap.Nodes {
-		c.changeNode(id, func(n *api.Node) { n.Info.NetworkModes = true })
-	}
 	c.service("vpn", func(s *api.ServiceSpec) { s.Replicas, s.Update.Parallelism, s.Update.Monitor = 2, 1, 0 })
 	c.service("web", func(s *api.ServiceSpec) {
 		s.Replicas, s.Networks, s.EndpointMode, s.Task.NetworkMode = 2, nil, api.EndpointNone, api.NetworkOf("blog_vpn")
@@ -207,7 +195,6 @@ func TestUpdateWaitsForSidecars(t *testing.T) {
 // No task of the sidecar fails by itself, and none lives long enough to miss its own deadline.
 func TestUpdateOfSidecarEndsWhileItsOwnerCrashes(t *testing.T) {
 	c := newCluster(1)
-	c.changeNode("n0", func(n *api.Node) { n.Info.NetworkModes = true })
 	c.service("vpn", nil)
 	c.service("web", func(s *api.ServiceSpec) {
 		s.Networks, s.EndpointMode, s.Task.NetworkMode = nil, api.EndpointNone, api.NetworkOf("blog_vpn")
@@ -236,7 +223,6 @@ func TestUpdateOfSidecarEndsWhileItsOwnerCrashes(t *testing.T) {
 // A long update outlasts the deadline. One crash of the owner says nothing about the sidecar's new version.
 func TestUpdateOfSidecarOutlivesOneCrashOfItsOwner(t *testing.T) {
 	c := newCluster(1)
-	c.changeNode("n0", func(n *api.Node) { n.Info.NetworkModes = true })
 	c.service("vpn", nil)
 	c.service("web", func(s *api.ServiceSpec) {
 		s.Networks, s.EndpointMode, s.Task.NetworkMode = nil, api.EndpointNone, api.NetworkOf("blog_vpn")

@@ -113,7 +113,6 @@ func TestUpdateCountsRoom(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			c := sizedCluster(1)
-			c.changeNode("n0", func(n *api.Node) { n.Info.Features = []api.NodeFeature{api.FeatureNetworkModes} })
 			for _, step := range []specs{tt.first, tt.then} {
 				for _, id := range api.SortedKeys(step) {
 					c.service(id, step[id])

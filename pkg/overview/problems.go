@@ -28,7 +28,7 @@ type Problem struct {
 	State   string          `json:"state"` // a few words: "down 4m", "3/5"
 	Why     string          `json:"why"`   // one line
 	Cause   Cause           `json:"cause"`
-	Code    api.ProblemCode `json:"code,omitempty"`   // empty if an older manager's feature has found it
+	Code    api.ProblemCode `json:"code,omitempty"`
 	Run     int             `json:"run,omitempty"`    // see api.Problem
 	Do      string          `json:"do,omitempty"`     // advice, if it depends on the details
 	Serves  bool            `json:"serves,omitempty"` // some tasks of the service still run, or the problem is only a warning
@@ -151,6 +151,12 @@ func nodeProblem(n *api.NodeEntry, usage *api.ClusterUsage) (_ Problem, broken b
 			Kind: api.KindNode, Name: n.Hostname, State: "down", Cause: CauseNode, Code: api.ProblemNodeDown,
 			Why: "it has missed the replacement of the cluster's CA, so the other nodes refuse its certificate",
 			Do:  "run `orch node rm --await-volumes " + n.Hostname + "` here and `orch leave --force --await-volumes` there, and join it again",
+		}, true
+	case n.State != api.NodeReady && n.Info.OrchVersion != "" && n.Info.Speaks() < api.OldestProtocol:
+		return Problem{
+			Kind: api.KindNode, Name: n.Hostname, State: "down", Cause: CauseNode, Code: api.ProblemNodeDown,
+			Why: "it last ran orch " + n.Info.OrchVersion + ", which does not work with " + api.ThisRelease,
+			Do:  api.UpgradeOldNode,
 		}, true
 	case n.State != api.NodeReady && stillReports(n):
 		return Problem{

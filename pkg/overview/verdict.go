@@ -24,7 +24,7 @@ type Verdict struct {
 	Standing Standing
 	// Planned: a reboot that goes as planned concerns the service, and explains all that is wrong with it.
 	Planned bool
-	// Code, Cause and Do are empty unless the service has a problem, which may be planned. Older managers' features send no code.
+	// Code, Cause and Do are empty unless the service has a problem, which may be planned.
 	Code  api.ProblemCode
 	Cause Cause
 	Why   string // one line; without a problem, what the service is busy with
@@ -37,8 +37,8 @@ type Verdict struct {
 // HasProblem reports whether the service needs a user's attention.
 func (v Verdict) HasProblem() bool { return v.Standing == Impaired || v.Standing == Broken }
 
-// Judge returns the verdict on a service. It needs only what a leader of version 0.5 sends. c must have the services that
-// depend on s. Its other parts are optional.
+// Judge returns the verdict on a service. c must have the services that depend on s.
+// Its other parts are optional.
 func Judge(s *api.ServiceEntry, c *Cluster) Verdict {
 	exited := exitedServers(s, c)
 	v := Verdict{Wanted: wantedTasks(&s.Status, exited)}

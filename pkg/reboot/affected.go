@@ -23,7 +23,7 @@ func (r *Round) excusedAgain(snap *api.Snapshot, now time.Time) (names []string)
 }
 
 func (r *Round) mayHaveBroken(snap *api.Snapshot, id api.ServiceID) bool {
-	return !r.HasAffected || slices.Contains(r.Affected, id) || r.hasSpreadToRebooted(snap, id)
+	return slices.Contains(r.Affected, id) || r.hasSpreadToRebooted(snap, id)
 }
 
 // hasSpreadToRebooted reports whether a service that has served elsewhere has a task on the machine that the

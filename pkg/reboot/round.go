@@ -34,7 +34,7 @@ type Round struct {
 	Turn    Turn     `json:"turn,omitzero"`
 	// Affected has the services that an unfinished turn may have displaced or broken, also after its node was given back.
 	Affected []api.ServiceID `json:"affected,omitempty"`
-	// HasAffected is false if an older leader has written the record, and so has dropped Affected.
+	// HasAffected is false only before Migrate.
 	HasAffected bool `json:"hasAffected,omitempty"`
 }
 

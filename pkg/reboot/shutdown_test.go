@@ -19,10 +19,10 @@ type state struct {
 
 func newState(t *testing.T) *state {
 	s := &state{Snapshot: store.New().Snapshot(), t: t}
-	changes := []api.Change{{Cluster: &api.Cluster{ID: "c", FounderFormat: api.NewestFormat, LeaseTimeout: api.DefaultLease}}}
+	changes := []api.Change{{Cluster: &api.Cluster{ID: "c", LeaseTimeout: api.DefaultLease}}}
 	for _, name := range []string{"n1", "n2", "n3"} {
 		changes = append(changes, api.Change{Node: &api.Node{
-			ID: api.NodeID(name), Hostname: name, Role: api.RoleManager, State: api.NodeReady, Availability: api.AvailabilityActive, Info: api.NodeInfo{}.WithFeatures(),
+			ID: api.NodeID(name), Hostname: name, Role: api.RoleManager, State: api.NodeReady, Availability: api.AvailabilityActive,
 		}})
 	}
 	s.commit(changes, nil)
@@ -92,16 +92,6 @@ func TestAvailabilityOutlastsAReboot(t *testing.T) {
 				s.want(cmp.Or(during, before), "")
 			}
 		}
-	}
-}
-
-func TestOlderVersions(t *testing.T) {
-	s := newState(t)
-	s.tell("n1", Announce, HandOver, Leave)
-	s.edit("n1", func(n *api.Node) { n.Info.Features = nil }) // it returns with an older version
-	s.want(api.AvailabilityActive, "")
-	if _, err := PlanNotice(s.Snapshot, &Notice{Node: "n2", Kind: HandOver}); api.CodeOf(err) != api.CodeConflict {
-		t.Errorf("a handover beside an older manager: %v", err)
 	}
 }
 

@@ -47,7 +47,7 @@ type formerTask struct {
 	Created api.Index     `json:"created"`
 }
 
-// windowRecords has the windows by the IDs of their nodes. An older leader ignores them.
+// windowRecords has the windows by the IDs of their nodes.
 var windowRecords = api.RecordKind[window]{Name: "reboot window"}
 
 func (w *window) isOverdue(now time.Time) bool { return now.Sub(w.Since).Abs() >= stageLimits[w.Stage] }

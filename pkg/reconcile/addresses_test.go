@@ -241,8 +241,8 @@ func TestKeptAddressesInASmallPool(t *testing.T) {
 	}
 }
 
-// An older leader drops the kept addresses. Those of the running tasks are kept again.
-func TestKeptAddressesAfterAnOlderLeader(t *testing.T) {
+// An old state has no kept addresses. Those of the running tasks are kept.
+func TestKeptAddressesInAnOldState(t *testing.T) {
 	g := newGroup(t, "10.128.0.0/24", withVolume)
 	old, svc := g.first(), *g.snap.Services["member"]
 	svc.Kept = nil

@@ -39,11 +39,11 @@ func newCluster(t *testing.T, managers, workers int) *cluster {
 		NewID: func() string { ids++; return fmt.Sprintf("id%06d", ids) },
 	}
 	c.Notifies, c.Heartbeat, c.Stores = true, true, []risk.Store{{Name: "offsite"}}
-	changes := []api.Change{{Cluster: &api.Cluster{ID: "c", Pool: api.DefaultPool, FounderFormat: api.NewestFormat}}}
+	changes := []api.Change{{Cluster: &api.Cluster{ID: "c", Pool: api.DefaultPool}}}
 	for i := 1; i <= managers+workers; i++ {
 		n := &api.Node{
 			ID: api.NodeID(fmt.Sprint("n", i)), Hostname: fmt.Sprint("n", i), Role: api.RoleManager, State: api.NodeReady, Availability: api.AvailabilityActive,
-			Addr: netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), Info: api.NodeInfo{EngineVersion: "28", MemoryBytes: 4 << 30, MoreVolumes: true}.WithFeatures(),
+			Addr: netip.AddrFrom4([4]byte{192, 0, 2, byte(i)}), Info: api.NodeInfo{EngineVersion: "28", MemoryBytes: 4 << 30, MoreVolumes: true},
 		}
 		if i > managers {
 			n.Role = api.RoleWorker

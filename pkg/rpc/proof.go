@@ -45,7 +45,7 @@ func setProof(ctx context.Context, h http.Header) {
 	}
 }
 
-// forwardedProof returns the proof that a manager has passed on. Older managers pass none.
+// forwardedProof returns the proof that a manager has passed on.
 func forwardedProof(r *http.Request) (_ api.Proof, found bool) {
 	if peerOf(r).Role != api.RoleManager {
 		return api.Proof{}, false

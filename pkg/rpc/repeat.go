@@ -117,12 +117,12 @@ func (r *repeater) awaitLeader(ctx context.Context) bool {
 	for {
 		client := r.client()
 		client.managers.leave()
-		_, err := callOnce[api.Empty, api.Empty](ctx, client, api.CallMayRepeat.Path, &api.Empty{}, Attempt{})
+		_, err := callOnce[api.Empty, api.ClusterProtocol](ctx, client, api.CallLeader.Path, &api.Empty{}, Attempt{})
 		if err == nil {
 			return true
 		}
 		if failureOf(err) == refused && api.CodeOf(clientError(err)) != api.CodeUnavailable || !wait.Sleep(ctx, repeatPause) {
-			return false // older daemons do not know the procedure
+			return false
 		}
 	}
 }

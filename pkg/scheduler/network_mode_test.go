@@ -18,25 +18,20 @@ func TestPlanInTheNodesNetwork(t *testing.T) {
 		t.Spec.NetworkMode, t.SpecVersion = api.NetworkHost, 2
 		t.Endpoint.Addr = netip.Addr{}
 	}
-	c := newCluster("a", "b", "old").service("exporter", func(s *api.Service) {
+	c := newCluster("a", "b").service("exporter", func(s *api.Service) {
 		s.SpecVersion = 2
 		s.Spec.Task.NetworkMode = api.NetworkHost
 		s.Spec.Ports = []api.Port{{Published: 9100, Target: 9100, Protocol: api.TCP, Host: true}}
 	}).task("1", "exporter", 1, "a", func(t *api.Task) { host(t); t.SpecVersion = 1 }).
 		task("2", "exporter", 2, "", host).task("3", "exporter", 3, "", host)
-	for _, n := range []string{"a", "b"} {
-		c.node(n, func(n *api.Node) { n.Info.NetworkModes = true })
-	}
 	got := outcome(new(Scheduler).Plan(&c.Snapshot, now))
 	reason := got["3"]
 	delete(got, "3")
 	if diff := cmp.Diff(map[string]string{"2": "b"}, got); diff != "" {
 		t.Errorf("placements (-want +got):\n%s", diff)
 	}
-	for _, want := range []string{"1 of a version of orch that cannot start tasks with the network mode host", "2 without a free port 9100/tcp"} {
-		if !strings.Contains(reason, want) {
-			t.Errorf("the third task: %q, want %q", reason, want)
-		}
+	if want := "2 without a free port 9100/tcp"; !strings.Contains(reason, want) {
+		t.Errorf("the third task: %q, want %q", reason, want)
 	}
 }
 
@@ -46,7 +41,6 @@ func TestPlanPairs(t *testing.T) {
 		s.Spec.Task.NetworkMode = api.NetworkOf("blog_vpn")
 		s.Spec.Task.Mounts = []api.Mount{{Type: api.MountVolume, Source: "files", Target: "/files"}}
 	}
-	suited := func(n *api.Node) { n.Info.NetworkModes = true }
 	beside := func(t *api.Task) { t.Endpoint.Addr, t.Spec.NetworkMode = netip.Addr{}, api.NetworkOf("blog_vpn") }
 	tests := []struct {
 		name string
@@ -105,9 +99,6 @@ func TestPlanPairs(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			for id := range test.c.Nodes {
-				test.c.node(string(id), suited)
-			}
 			changes := new(Scheduler).Plan(&test.c.Snapshot, now)
 			if diff := cmp.Diff(test.want, outcome(changes)); diff != "" {
 				t.Errorf("placements (-want +got):\n%s", diff)
@@ -121,21 +112,10 @@ func TestPlanPairs(t *testing.T) {
 	}
 }
 
-// Nodes with a version of orch without front door get no tasks that it must reach.
-func TestPlanWithRoutes(t *testing.T) {
-	c := newCluster("old", "new").service("web", func(s *api.Service) { s.Spec.HTTP = []api.HTTPRoute{{Host: "a.test", Port: 80}} }).
-		node("new", func(n *api.Node) { n.Info.FrontDoor = true }).
-		task("1", "web", 1, "", nil).task("2", "web", 2, "", nil)
-	if diff := cmp.Diff(map[string]string{"1": "new", "2": "new"}, outcome(new(Scheduler).Plan(&c.Snapshot, now))); diff != "" {
-		t.Errorf("(-want +got):\n%s", diff)
-	}
-}
-
 func TestSidecarOfATaskOnARemovedNodeWaits(t *testing.T) {
 	c := newCluster("a").service("vpn", func(*api.Service) {})
 	mode := api.NetworkMode("service:" + c.Services["vpn"].Spec.Name)
 	c.service("db", func(s *api.Service) { s.Spec.Task.NetworkMode = mode }).
-		node("a", func(n *api.Node) { n.Info.NetworkModes = true }).
 		task("1", "vpn", 1, "removed", nil).task("2", "db", 1, "", func(t *api.Task) { t.Spec.NetworkMode = mode })
 	if got := outcome(new(Scheduler).Plan(&c.Snapshot, now))["2"]; api.ReasonOf(got) != api.ReasonWaiting {
 		t.Errorf("the sidecar gets %q", got)

@@ -120,7 +120,7 @@ func (r *Records) restartMirror(name string) []api.Change {
 	if m == nil {
 		return nil
 	}
-	put, _ := api.Mirrors.Put(r.snap, name, &api.Mirror{MirrorSpec: m.MirrorSpec, Stack: m.Stack, Cluster: r.snap.Cluster.Epoch}) // an old manager cannot lead
+	put, _ := api.Mirrors.Put(r.snap, name, &api.Mirror{MirrorSpec: m.MirrorSpec, Stack: m.Stack, Cluster: r.snap.Cluster.Epoch}) // a newer version's record stays as it is
 	return put
 }
 

@@ -23,7 +23,7 @@ func TestPlanHomes(t *testing.T) {
 		{Volume: "data", Node: "a", Hostname: "n1", Slot: 2, Used: 9},
 		{Volume: "data", Node: "b", Hostname: "n2", Slot: 1, Used: 9},
 	}
-	if diff := cmp.Diff(want, changes[0].Cluster.Volumes); diff != "" {
+	if diff := cmp.Diff(want, snap.With(changes).Cluster.Volumes); diff != "" {
 		t.Error(diff)
 	}
 	if _, err := PlanHomes(snap, []api.VolumeHome{{Volume: "data", Slot: 1, Node: "gone"}}); api.CodeOf(err) != api.CodeInvalid {

@@ -22,7 +22,7 @@ const rewindID = "last"
 func PlanRewind(snap *api.Snapshot, now time.Time) []api.Change {
 	r := Read(snap)
 	changes := r.changes()
-	if len(r.byName) == 0 || !Recorded(snap) || r.awaitsChoiceOfRetired() {
+	if len(r.byName) == 0 || r.awaitsChoiceOfRetired() {
 		return changes
 	}
 	put, _ := rewindRecords.Put(snap, rewindID, &rewind{r.latestTime(now)}) // a newer version's record stays as it is

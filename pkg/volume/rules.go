@@ -126,7 +126,6 @@ func unprotected(was, is *Records, backups []*api.VolumeBackup) *api.VolumeBacku
 	}
 	old, next := was.Get(backups[0].Volume), is.Get(backups[0].Volume)
 	before, after := BackupRecords.Encoded(was.snap), BackupRecords.Encoded(is.snap)
-	recorded := Recorded(was.snap)
 	for _, b := range backups {
 		now := b
 		if after[b.ID] != before[b.ID] {
@@ -140,7 +139,6 @@ func unprotected(was, is *Records, backups []*api.VolumeBackup) *api.VolumeBacku
 			}
 		case now.Discarded, b.Pinned && !now.Pinned:
 			return b
-		case !recorded: // until the migration, a backup's life follows the present policies
 		case old.Policy != nil && next.Keep(now) < old.Keep(b), next.promised(now) < old.promised(b):
 			return b
 		}

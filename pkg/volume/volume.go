@@ -159,16 +159,15 @@ func Step(snap *api.Snapshot, now time.Time) []api.Change {
 // PlanRecord stores what Read has found.
 func PlanRecord(snap *api.Snapshot) []api.Change { return Read(snap).changes() }
 
-// changes stores the records, and fills Cluster.Volumes from them. Before the migration it only does the latter.
+// changes stores the records, and fills Cluster.Volumes from them.
 func (r *Records) changes() (changes []api.Change) {
 	next := *r.snap.Cluster
-	next.Volumes, next.VolumesRecorded = r.copies(), next.VolumesRecorded && r.err == nil
-	if r.err == nil && Recorded(r.snap) {
-		var err error
+	next.Volumes = r.copies()
+	err := r.err
+	if err == nil {
 		changes, err = r.recordChanges()
-		// Only a newer version's record cannot be written. Cluster.Volumes then takes over, as under an older leader.
-		next.VolumesRecorded = err == nil && (next.VolumesRecorded || len(changes)+len(r.stored) > 0)
 	}
+	next.VolumesRecorded = err == nil // only a newer version's record cannot be written: Cluster.Volumes then takes over
 	if next.VolumesRecorded != r.snap.Cluster.VolumesRecorded || !slices.Equal(next.Volumes, r.snap.Cluster.Volumes) {
 		changes = append(changes, api.Change{Cluster: &next}) // last: the leader may commit only a prefix
 	}

@@ -70,12 +70,13 @@ var rules = map[string]rule{
 	"pkg/volume":       {pure: true, ours: []string{"pkg/api"}},
 	"pkg/find":         {pure: true, ours: []string{"pkg/api"}},
 	// Planners that run other planners.
-	"pkg/change":    {pure: true, ours: []string{"internal/manual", "pkg/api", "pkg/capacity", "pkg/database", "pkg/find", "pkg/ipam", "pkg/network", "pkg/orchestrator", "pkg/reconcile", "pkg/scheduler", "pkg/volume", "consensus/store"}},
-	"pkg/reconcile": {pure: true, ours: []string{"pkg/api", "pkg/ipam", "pkg/orchestrator", "pkg/scheduler"}},
-	"pkg/reboot":    {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/database", "pkg/find", "pkg/orchestrator", "pkg/volume"}},
-	"pkg/risk":      {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/database", "pkg/find", "pkg/network", "pkg/overview", "pkg/reboot", "pkg/scheduler", "pkg/volume"}},
-	"pkg/plain":     {pure: true},
-	"pkg/sizing":    {pure: true},
+	"pkg/change":             {pure: true, ours: []string{"internal/manual", "pkg/api", "pkg/capacity", "pkg/database", "pkg/find", "pkg/ipam", "pkg/network", "pkg/orchestrator", "pkg/reconcile", "pkg/scheduler", "pkg/volume", "consensus/store"}},
+	"pkg/reconcile":          {pure: true, ours: []string{"pkg/api", "pkg/ipam", "pkg/orchestrator", "pkg/scheduler"}},
+	"pkg/reboot":             {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/database", "pkg/find", "pkg/orchestrator", "pkg/volume"}},
+	"pkg/risk":               {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/database", "pkg/find", "pkg/network", "pkg/overview", "pkg/reboot", "pkg/scheduler", "pkg/volume"}},
+	"pkg/internal/migration": {pure: true, ours: []string{"pkg/acme/certs", "pkg/api", "pkg/database", "pkg/feature/notify/news", "pkg/reboot", "pkg/volume"}},
+	"pkg/plain":              {pure: true},
+	"pkg/sizing":             {pure: true},
 	// The daemon and the command line share these rules.
 	"internal/hostneeds": {pure: true},
 	// Words that one package writes and another branches on.
@@ -154,7 +155,7 @@ var rules = map[string]rule{
 	"pkg/acme":    {ours: []string{"pkg/api", "pkg/pki", "pkg/acme/certs"}, outside: []string{"github.com/mholt/acmez", "github.com/go-acme/lego", "github.com/miekg/dns"}},
 	"pkg/agent":   {ours: loop("pkg/rpc")},
 	"pkg/control": {ours: loop("pkg/feature", "pkg/internal/audit", "pkg/rpc", "pkg/control/agents", "pkg/control/attach", "pkg/control/images", "pkg/control/internal/breakin", "pkg/control/members", "pkg/control/observe", "pkg/control/resources", "pkg/control/services", "pkg/control/settings")},
-	"pkg/leader":  {ours: loop("pkg/capacity", "consensus", "consensus/store")},
+	"pkg/leader":  {ours: loop("pkg/capacity", "pkg/internal/migration", "consensus", "consensus/store")},
 	"pkg/metrics": {ours: loop("pkg/atomicfile", "pkg/dataplane", "pkg/dns", "pkg/feature", "pkg/overview", "pkg/plain", "pkg/reboot", "consensus"), outside: []string{"github.com/prometheus/client_golang"}},
 
 	// The name server's process, and the daemon's side of it.

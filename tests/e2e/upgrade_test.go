@@ -131,7 +131,7 @@ func (c *cluster) useNewFeatures(t *testing.T, commit string) {
 	await(t, patience, "the state has the features of all nodes", func() error {
 		nodes, err := c.nodes(t.Context(), "n1")
 		for _, n := range nodes {
-			if !slices.Equal(n.Info.Features, api.NodeInfo{}.WithFeatures().Features) {
+			if !slices.Equal(n.Info.Features, api.NodeInfo{}.WithProtocol().Features) {
 				err = fmt.Errorf("%s has the features %v", n.Hostname, n.Info.Features)
 			}
 		}

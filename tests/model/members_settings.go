@@ -97,7 +97,7 @@ func rotateAuthority(s *step) {
 
 // newerProcedures are those that the last release lacks.
 var newerProcedures = []string{
-	api.CallRestored.Path, api.CallMayRepeat.Path, api.CallExpireBackups.Path, api.CallCancelCall.Path,
+	api.CallRestored.Path, api.CallLeader.Path, api.CallExpireBackups.Path, api.CallCancelCall.Path,
 	api.CallRisks.Path, api.CallRiskOverride.Path, api.CallPlanReboots.Path, api.CallReboot.Path, api.ShutdownPath,
 }
 

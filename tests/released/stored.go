@@ -3,6 +3,7 @@ package released
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -62,13 +63,30 @@ func Objects(t *testing.T, name string) *api.Snapshot {
 	if err := json.Compact(&compact, read(t, File(t, "state-"+name+".json"))); err != nil {
 		t.Fatal(err)
 	}
-	known := json.NewDecoder(&compact)
+	known := json.NewDecoder(bytes.NewReader(compact.Bytes()))
 	known.DisallowUnknownFields()
 	snap := &api.Snapshot{}
-	if err := known.Decode(snap); err != nil {
+	if err := errors.Join(known.Decode(&withDropped{}), json.Unmarshal(compact.Bytes(), snap)); err != nil {
 		t.Fatalf("read the objects of %s: %v", name, err)
 	}
 	return snap
+}
+
+// withDropped is a state with the fields that later versions drop on purpose. They have only told programs of
+// different versions about each other.
+type withDropped struct {
+	api.Snapshot
+	Nodes map[api.NodeID]struct {
+		api.Node
+		Info struct {
+			api.NodeInfo
+			NetworkModes, FrontDoor bool
+		} `json:"info"`
+	} `json:"nodes"`
+	Records map[api.RecordKey]struct {
+		api.Record
+		Format api.Format
+	} `json:"records"`
 }
 
 // Files returns the secrets, configs and other files in the states of the Recorded releases.
@@ -84,7 +102,7 @@ func Files(t *testing.T) (files []*api.File) {
 func ReadRecords[T any](t *testing.T, kind api.RecordKind[T]) {
 	t.Helper()
 	found := false
-	for _, state := range states(t) {
+	for _, state := range States(t) {
 		snap := Objects(t, state)
 		values, err := kind.All(snap)
 		if err != nil {
@@ -102,8 +120,8 @@ func ReadRecords[T any](t *testing.T, kind api.RecordKind[T]) {
 	}
 }
 
-// states returns the names that Objects accepts.
-func states(t *testing.T) (names []string) {
+// States returns the names that Objects accepts.
+func States(t *testing.T) (names []string) {
 	t.Helper()
 	files, err := fs.Glob(os.DirFS(File(t, ".")), "state-*.json")
 	if err != nil {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/network"
 )
@@ -38,7 +40,7 @@ func TestStateListsStay(t *testing.T) {
 // lastStates returns the objects of each state of the last release.
 func lastStates(t *testing.T) (snaps []*api.Snapshot) {
 	t.Helper()
-	for _, state := range states(t) {
+	for _, state := range States(t) {
 		if strings.HasPrefix(state, Last) {
 			snaps = append(snaps, Objects(t, state))
 		}
@@ -114,5 +116,20 @@ func TestReleasedDoorFiles(t *testing.T) {
 			t.Errorf("read %s %s: %v", f.Class, f.Name, err)
 		}
 		Keeps(t, f.Name, f.Data, value)
+	}
+}
+
+// A leader of 0.6.0 judges a node by its flags.
+func TestNodesHaveTheFlagsOf06(t *testing.T) {
+	if diff := cmp.Diff(NodeInfo(t, Version06).Features, api.NodeInfo{}.WithProtocol().Features); diff != "" {
+		t.Errorf("flags (-released +now):\n%s", diff)
+	}
+}
+
+func TestProtocolsOfReleases(t *testing.T) {
+	for commit, want := range map[string]api.ProtocolNumber{Version01: 0, Version02: 0, Version03: 0, Version04: 0, Version05: 0, Last: api.OldestProtocol} {
+		if info := NodeInfo(t, commit); info.Speaks() != want {
+			t.Errorf("%s speaks %d, want %d", commit, info.Speaks(), want)
+		}
 	}
 }

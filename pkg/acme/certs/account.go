@@ -26,7 +26,7 @@ func WriteAccount(snap *api.Snapshot, account *api.ACMEAccount, now time.Time) a
 // MustReplace reports whether the account's key is compromised, or belongs to a former authority of the nodes.
 // No order may use such an account.
 func MustReplace(snap *api.Snapshot, account *api.ACMEAccount) bool {
-	return account.Compromised || cmp.Or(account.Of, snap.Cluster.Authority.ID()) != snap.Cluster.Issuer().ID()
+	return account.Compromised || account.Of != snap.Cluster.Issuer().ID()
 }
 
 // MayUse reports whether a key is that of the present account, and orders may use it.
@@ -48,12 +48,6 @@ func NewAccount(snap *api.Snapshot, key []byte, now time.Time) *api.ACMEAccount 
 		next.Registration = &api.ACMERegistration{}
 	}
 	return next
-}
-
-// Adopt completes an account that an older version has stored.
-func Adopt(snap *api.Snapshot, account *api.ACMEAccount) {
-	account.Of = snap.Cluster.Issuer().ID()
-	rememberRoots(account, Settings(snap))
 }
 
 // rememberRoots adds the roots of the settings' authority, if it is a private one.

@@ -122,8 +122,7 @@ func (c *candidate) whole() bool {
 	})
 }
 
-// needsRule reports whether the route would be more open without its rule. Routes without rules
-// work in clusters with older nodes.
+// needsRule reports whether the route would be more open without its rule.
 func (c *candidate) needsRule() bool {
 	implied := (&api.HTTPRoute{Host: c.Host, Path: c.Path}).Priority()
 	switch {

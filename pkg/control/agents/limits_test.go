@@ -19,7 +19,7 @@ func TestEachFieldOfAReportHasALimit(t *testing.T) {
 		"a running task": {ID: self, NodeID: self, Status: api.TaskStatus{State: api.TaskRunning}},
 		"an absent task": {ID: self, NodeID: self, ServiceID: self, Slot: 1, Desired: api.DesiredRun, Status: api.TaskStatus{State: api.TaskOrphaned}},
 	} {
-		node := &api.Node{ID: self, State: api.NodeReady, Info: api.NodeInfo{}.WithFeatures()}
+		node := &api.Node{ID: self, State: api.NodeReady, Info: api.NodeInfo{}.WithProtocol()}
 		svc := &api.Service{ID: self, Spec: api.ServiceSpec{Mode: api.ModeReplicated, Replicas: 1}}
 		snap := (&api.Snapshot{}).With([]api.Change{{Node: node}, {Service: svc}, {Task: task}})
 		for field, report := range oversize.Each[api.Report]() {

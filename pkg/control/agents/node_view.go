@@ -62,8 +62,8 @@ func NodeView(n *api.Node) *api.Node {
 		Meta: n.Meta, ID: n.ID, Hostname: n.Hostname, Role: n.Role, Availability: n.Availability, State: n.State, Absence: n.Absence,
 		Labels: n.Labels, Addr: n.Addr, APIPort: n.APIPort, GossipPort: n.GossipPort, Rebalance: n.Rebalance, Key: n.Key,
 		Info: api.NodeInfo{
-			OS: n.Info.OS, Arch: n.Info.Arch, Encryption: n.Info.Encryption, MetricsAddr: n.Info.MetricsAddr, Features: n.Info.Features,
-			PublicRanges: n.Info.PublicRanges, Addrs: n.Info.Addrs,
+			OS: n.Info.OS, Arch: n.Info.Arch, Encryption: n.Info.Encryption, MetricsAddr: n.Info.MetricsAddr,
+			PublicRanges: n.Info.PublicRanges, Addrs: n.Info.Addrs, Protocol: n.Info.Protocol, Features: n.Info.Features,
 		},
 	}
 }

@@ -27,10 +27,8 @@ func (s *Server) refuseCopy(ctx context.Context, node *api.Node, req *api.Report
 	_, silent := rpc.Do(ctx, s.Peers.Node(node), api.CallClock, &api.Empty{})
 	last, known := s.reportedInPlace.Load(node.ID)
 	switch {
-	case silent == nil && req.HeedsOriginal:
+	case silent == nil:
 		return &api.ReportResponse{Original: node.Addr}, nil
-	case silent == nil: // `orch leave` of such a version would remove the original
-		return nil, api.Errorf(api.CodeConflict, "this machine is a copy of node %s, which runs at %s: stop the daemon here, and delete only node.json in its state directory", node.Hostname, node.Addr)
 	case known && s.Now().Sub(last.(time.Time)) < lease/2:
 		return nil, api.Errorf(api.CodeUnavailable, "node %s has just reported from %s, and cannot move yet", node.Hostname, node.Addr)
 	}

@@ -33,12 +33,11 @@ func TestRefuseCopy(t *testing.T) {
 		silence  time.Duration // since the last report from the recorded address
 		want     string        // the original or an error's code; "": accepted
 	}{
-		"the original":         {api.Report{Addr: recorded, HeedsOriginal: true}, true, 0, ""},
-		"an older original":    {api.Report{}, true, 0, ""},
-		"a copy":               {api.Report{Addr: other, HeedsOriginal: true}, true, time.Hour, "192.0.2.1"},
-		"an older copy":        {api.Report{Addr: other}, true, time.Hour, string(api.CodeConflict)},
-		"the original is slow": {api.Report{Addr: other, HeedsOriginal: true}, false, time.Second, string(api.CodeUnavailable)},
-		"the node has moved":   {api.Report{Addr: other, HeedsOriginal: true}, false, api.DefaultLease / 2, ""},
+		"the original":         {api.Report{Addr: recorded}, true, 0, ""},
+		"without an address":   {api.Report{}, true, 0, ""},
+		"a copy":               {api.Report{Addr: other}, true, time.Hour, "192.0.2.1"},
+		"the original is slow": {api.Report{Addr: other}, false, time.Second, string(api.CodeUnavailable)},
+		"the node has moved":   {api.Report{Addr: other}, false, api.DefaultLease / 2, ""},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			now := time.Now()

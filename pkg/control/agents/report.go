@@ -44,6 +44,11 @@ func (s *Server) Report(ctx context.Context, req *api.Report) (*api.ReportRespon
 	if snap.Nodes[req.Node] == nil {
 		return nil, feature.NotMember(req.Node)
 	}
+	if req.Info != nil { // a node sends it to each new leader, and repeats it after a refusal
+		if err := snap.CheckMember(snap.Nodes[req.Node].Hostname, req.Info); err != nil {
+			return nil, err
+		}
+	}
 	if err := CheckMove(snap, req); err != nil {
 		return nil, err
 	}
@@ -57,7 +62,7 @@ func (s *Server) Report(ctx context.Context, req *api.Report) (*api.ReportRespon
 	s.Tracker.Reported(req.Node, acked, snap.Index, s.Now())
 	release := s.Tracker.Hold(req.Node)
 	defer func() { release(s.Now()) }()
-	res := &api.ReportResponse{Lease: snap.Cluster.LeaseTimeout, Version: snap.Version()}
+	res := &api.ReportResponse{Lease: snap.Cluster.LeaseTimeout, Version: snap.Version(), Protocol: api.ThisProtocol}
 	res.Stored = api.InfoStamp{Epoch: res.Epoch, Term: s.Replica.Raft.Term(), Modified: snap.Nodes[req.Node].Meta.Modified}
 	if err := s.storeReport(ctx, req); err != nil {
 		return nil, err

@@ -65,12 +65,8 @@ func (s *Server) relay(ctx context.Context, req *api.AttachRequest, task *api.Op
 	if err == nil {
 		err = rpc.Relay(ctx, user, stream)
 	}
-	switch {
-	case err == nil, ctx.Err() != nil, errors.As(err, new(*api.Error)):
+	if err == nil || ctx.Err() != nil || errors.As(err, new(*api.Error)) {
 		return err
-	case errors.Is(err, rpc.ErrUnknownProcedure):
-		what, _ := req.Describe()
-		return api.Errorf(api.CodeInvalid, "node %s runs an older version of orch, without `orch %s`: upgrade it", task.Node.Hostname, what)
 	}
 	return api.Errorf(api.CodeUnavailable, "lost the connection to node %s, where %s runs: %v", task.Node.Hostname, task.Name, err)
 }
@@ -85,18 +81,10 @@ func (s *Server) open(ctx context.Context, id, task string, session api.Session)
 	ctx = rpc.WithRead(rpc.WithCaller(ctx, rpc.Caller{Local: true}), api.ReadLeased)
 	opened, err := rpc.Do(ctx, s.Self, api.CallOpenTask, &api.OpenTaskRequest{Task: task, Session: session})
 	if err != nil {
-		return nil, oldLeader(err, session.What)
+		return nil, err
 	}
 	s.sessions.put(id, key, opened, s.Now())
 	return opened, nil
-}
-
-// oldLeader explains the error of a leader that does not know a procedure. Other errors stay.
-func oldLeader(err error, what string) error {
-	if errors.Is(err, rpc.ErrUnknownProcedure) {
-		return api.Errorf(api.CodeInvalid, "the leader runs an older version of orch, without `orch %s`: upgrade all managers (`orch node inspect --pretty NODE` shows a node's version)", what)
-	}
-	return err
 }
 
 // copySession is Session.What of `orch cp`.

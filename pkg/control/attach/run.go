@@ -29,7 +29,7 @@ func (s *Server) attachRun(ctx context.Context, req *api.AttachRequest, session 
 	own := rpc.WithRead(rpc.WithCaller(ctx, rpc.Caller{Local: true}), api.ReadLeased)
 	opened, err := rpc.Do(own, s.Self, api.CallRunTask, run)
 	if err != nil {
-		return oldLeader(err, session.What)
+		return err
 	}
 	req.Run.File = nil // the task's node gets its secrets as for any task
 	defer func() {

@@ -223,7 +223,7 @@ func (l *imageLookup) maySupply(a *imageAnswer) bool {
 func (l *imageLookup) published() api.ImagePin {
 	pin := api.ImagePin{Digest: l.registry}
 	for i := range l.nodes {
-		if a := &l.nodes[i]; pin.Digest != "" && pin.ID == "" && find.IsManager(a.node) && l.has(a) && slices.Contains(a.digests(), pin.Digest) {
+		if a := &l.nodes[i]; pin.Digest != "" && pin.ID == "" && find.IsManager(a.node) && l.has(a) && slices.Contains(a.status.Digests, pin.Digest) {
 			pin.ID = a.status.ID
 		}
 	}
@@ -334,25 +334,17 @@ func (a *imageAnswer) created() time.Time {
 
 // is reports whether a pin stands for a node's image.
 func (a *imageAnswer) is(pin api.ImagePin) bool {
-	return pin.ID != "" && pin.ID == a.status.ID || pin.Digest != "" && slices.Contains(a.digests(), pin.Digest)
+	return pin.ID != "" && pin.ID == a.status.ID || pin.Digest != "" && slices.Contains(a.status.Digests, pin.Digest)
 }
 
 // published reports whether the image is, or was, in the registry of its name.
-func (a *imageAnswer) published() bool { return len(a.digests()) > 0 }
+func (a *imageAnswer) published() bool { return len(a.status.Digests) > 0 }
 
 // sameAs reports whether two nodes have the same image. Engines with different image stores
 // may have different IDs for an image from a registry.
 func (a *imageAnswer) sameAs(other *imageAnswer) bool {
 	return a.status.ID == other.status.ID ||
-		slices.ContainsFunc(a.digests(), func(d string) bool { return slices.Contains(other.digests(), d) })
-}
-
-// digests returns the image's digests in the registry. Nodes of version 0.1 report only one.
-func (a *imageAnswer) digests() []string {
-	if len(a.status.Digests) == 0 && a.status.Digest != "" {
-		return []string{a.status.Digest}
-	}
-	return a.status.Digests
+		slices.ContainsFunc(a.status.Digests, func(d string) bool { return slices.Contains(other.status.Digests, d) })
 }
 
 // beats reports whether a node's image is preferred over another node's: a manager's over a worker's,

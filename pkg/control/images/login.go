@@ -22,8 +22,8 @@ func (l *imageLookup) loginRefused() bool {
 	return slices.ContainsFunc(l.asked, func(a imageAnswer) bool { return a.status.LoginRefused })
 }
 
-// denial matches the reasons for a response 401 or 403 that come without LoginRefused. Nodes of version 0.4 give
-// them for many refused logins. Later nodes give the first one if the repository is missing or closed to the login.
+// denial matches the reasons for a response 401 or 403 that come without LoginRefused. Nodes give the first
+// one if the repository is missing or closed to the login.
 var denial = regexp.MustCompile(`or it is private$|\bHTTP 403\b|\bdenied: `)
 
 // accessDenied reports whether the registry may have refused the login.

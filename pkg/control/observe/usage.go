@@ -155,8 +155,6 @@ func (s *Server) askLoad(node *api.Node, span time.Duration) (load *api.Load, fa
 	load, err := rpc.Do(ctx, s.Peers.Node(node), api.CallLoad, &api.LoadRequest{Span: span})
 	_, answered := errors.AsType[*api.Error](err)
 	switch {
-	case errors.Is(err, rpc.ErrUnknownProcedure):
-		return nil, "runs an older version of orch, which measures no load"
 	case answered:
 		return nil, err.Error()
 	case err != nil:

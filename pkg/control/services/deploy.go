@@ -19,7 +19,7 @@ func (s *Server) Deploy(ctx context.Context, req *api.DeployRequest) (*api.Deplo
 		outline := plan.Outline()
 		return &api.DeployResponse{
 			Services: serviceChanges(plan, &outline), Volumes: outline.Volumes,
-			Warnings: slices.Concat(edit.warnings, outline.Warnings), Lapses: outline.Lapses, Strict: req.Strict,
+			Warnings: slices.Concat(edit.warnings, outline.Warnings), Lapses: outline.Lapses, Strict: api.For06,
 		}
 	})
 }

@@ -38,7 +38,7 @@ func (s *Server) Rebalance(ctx context.Context, req *api.RebalanceRequest) (*api
 
 // rebalancing returns the moves, and the changes that begin those of single replicas. The leader begins the others.
 func rebalancing(snap *api.Snapshot, req *api.RebalanceRequest, now time.Time) (res *api.Rebalancing, changes []api.Change) {
-	res = &api.Rebalancing{Moves: []api.TaskMove{}, Singles: req.Singles}
+	res = &api.Rebalancing{Moves: []api.TaskMove{}, Singles: api.For06}
 	moves := scheduler.Moves(snap, now)
 	if req.Singles {
 		for _, m := range scheduler.SingleMoves(snap, now) {

@@ -27,7 +27,7 @@ func threeNodes() *api.Snapshot {
 		name := fmt.Sprint("n", i+1)
 		snap.Nodes[api.NodeID(name)] = &api.Node{
 			ID: api.NodeID(name), Hostname: name, State: api.NodeReady, Availability: api.AvailabilityActive,
-			Addr: netip.AddrFrom4([4]byte{192, 0, 2, i + 1}), Info: api.NodeInfo{}.WithFeatures(),
+			Addr: netip.AddrFrom4([4]byte{192, 0, 2, i + 1}),
 		}
 	}
 	return snap
@@ -61,8 +61,6 @@ func TestCheckAddress(t *testing.T) {
 	}
 	wantError(t, "again", checkAddress(snap.With(changes), &api.FloatingAddress{Addr: free}), "")
 	wantError(t, "again, but routed", checkAddress(snap.With(changes), &api.FloatingAddress{Addr: free, Routed: true}), "remove it first")
-	snap.Nodes["n3"].Info.Features = nil
-	wantError(t, "an old node", checkAddress(snap, &api.FloatingAddress{Addr: free}), "n3")
 }
 
 func TestCheckProbes(t *testing.T) {

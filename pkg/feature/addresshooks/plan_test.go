@@ -29,7 +29,7 @@ func newSite(t *testing.T) *site {
 	for i, id := range []api.NodeID{"a", "b", "c"} {
 		s.alive[id] = true
 		s.put(api.Change{Node: &api.Node{
-			ID: id, Hostname: string(id), State: api.NodeReady, Addr: netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)}), Info: api.NodeInfo{}.WithFeatures(),
+			ID: id, Hostname: string(id), State: api.NodeReady, Addr: netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)}),
 		}})
 	}
 	s.put(api.Change{Cluster: &api.Cluster{}}, api.Change{Service: &api.Service{ID: "dns", Spec: api.ServiceSpec{

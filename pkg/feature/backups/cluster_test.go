@@ -36,6 +36,8 @@ type cluster struct {
 	slow     bool     // the nodes start no task
 	noFiles  bool     // the nodes find no files in the volumes that they back up
 	warnings []string // of the last edit
+
+	sendsNoStamps bool
 }
 
 // newCluster returns the nodes n1 to n3 and a store "offsite". The stack "shop" of the file starts on n1.
@@ -58,7 +60,7 @@ func (c *cluster) join(i byte) {
 	name := fmt.Sprint("n", i)
 	c.commit([]api.Change{{Node: &api.Node{
 		ID: api.NodeID(name), Hostname: name, Role: api.RoleManager, State: api.NodeReady, Availability: api.AvailabilityActive,
-		Addr: netip.AddrFrom4([4]byte{192, 0, 2, i}), Info: api.NodeInfo{EngineVersion: "28", Stamps: map[string]api.VolumeStamp{}}.WithFeatures(),
+		Addr: netip.AddrFrom4([4]byte{192, 0, 2, i}), Info: api.NodeInfo{EngineVersion: "28", Stamps: map[string]api.VolumeStamp{}},
 	}}}, nil)
 	c.settle()
 }
@@ -197,7 +199,7 @@ func (c *cluster) report() []api.Change {
 
 // reportStamps gives the nodes the stamps that the leader would send.
 func (c *cluster) reportStamps() (changes []api.Change) {
-	if !c.snap().Cluster.VolumesRecorded {
+	if c.sendsNoStamps {
 		return nil
 	}
 	for id, missing := range volume.Read(c.snap()).MissingStamps() {

@@ -18,9 +18,13 @@ import (
 )
 
 // saveState returns a function that restores the present state on n3. The workers n1 and n2 survive with their volumes.
-func (c *cluster) saveState() (restore func()) {
+// Each of edits changes the state just before it is saved.
+func (c *cluster) saveState(edits ...func()) (restore func()) {
 	for _, id := range []api.NodeID{"n1", "n2"} {
 		c.changeNode(id, func(n *api.Node) { n.Role = api.RoleWorker })
+	}
+	for _, edit := range edits {
+		edit()
 	}
 	var file bytes.Buffer
 	save, err := c.store.Save()
@@ -275,68 +279,48 @@ func TestAdviceForAPinnedDatabase(t *testing.T) {
 	c.runs("shop_db.1 on n2")
 }
 
-// asOlderLeader commits changes like a leader of version 0.3, which drops the fields that it does not know.
-func (c *cluster) asOlderLeader(edit func(*api.Cluster)) {
+// asOfVersion03 leaves of the state only what version 0.3 has stored.
+func (c *cluster) asOfVersion03() {
 	next := *c.snap().Cluster
 	next.VolumesRecorded = false
-	edit(&next)
-	c.commit([]api.Change{{Cluster: &next}}, nil)
-}
-
-func (c *cluster) setVersion(id api.NodeID, current bool) {
-	c.changeNode(id, func(n *api.Node) {
-		if n.Info = n.Info.WithFeatures(); !current {
-			n.Info.Features = slices.DeleteFunc(n.Info.Features, func(f api.NodeFeature) bool { return f == api.FeatureVolumeRecords })
+	changes := []api.Change{{Cluster: &next}}
+	for _, n := range api.Sorted(c.snap().Nodes) {
+		unstamped := *n
+		unstamped.Info.Stamps = map[string]api.VolumeStamp{}
+		changes = append(changes, api.Change{Node: &unstamped})
+	}
+	for _, r := range api.Sorted(c.snap().Records) {
+		switch r.Kind {
+		case "volume":
+			changes = append(changes, api.Change{Record: r, Delete: true})
+		case backupRecords.Name:
+			b := checked(backupRecords.Get(c.snap(), r.ID))(c.t)
+			changes = append(changes, checked(backupRecords.Put(c.snap(), r.ID, bare(b)))(c.t)...)
 		}
-	})
+	}
+	c.commit(changes, nil)
 }
 
 func TestMigrationToRecords(t *testing.T) {
 	c := newCluster(t, "services: {web: {image: web}}")
-	c.setVersion("n3", false)
 	c.must(c.edit(draining("n2")))
 	c.must(c.edit(draining("n3")))
 	c.must(c.deploy(strings.Replace(withJob, "every: 1h", "every: 1d, keep: 30d", 1)))
 	c.must(c.deploy(withPolicy("every: 1h, keep: 2d"))) // the job is left over
-	c.backUpEach(time.Hour, 100, "shop_data")
-	for _, r := range c.snap().Records {
-		if r.Kind == "volume" || strings.Contains(string(r.Value), "generation") || strings.Contains(string(r.Value), "keep") {
-			t.Fatalf("stored while a manager is older: %s %s", r.Kind, r.Value)
-		}
-	}
-	tasks, copies, format := c.snap().Tasks, c.snap().Cluster.Volumes, c.snap().Format()
+	c.backUpEach(time.Hour, 40, "shop_data")
+	c.asOfVersion03()
+	tasks, copies := c.snap().Tasks, c.snap().Cluster.Volumes
 
-	c.setVersion("n3", true)
+	c.commit(volume.Migrate(c.snap()), nil)
 	c.settle()
-	if !c.snap().Cluster.VolumesRecorded || len(c.snap().Tasks) != len(tasks) || !slices.Equal(c.snap().Cluster.Volumes, copies) || c.snap().Format() != format {
+	if !c.snap().Cluster.VolumesRecorded || len(c.snap().Tasks) != len(tasks) || !slices.Equal(c.snap().Cluster.Volumes, copies) {
 		t.Errorf("after the migration: %+v", c.snap().Cluster)
 	}
 	c.now = c.now.Add(time.Hour)
 	c.backUpEach(time.Hour, 60, "shop_data")
-	c.keeps(100 + 49) // the earlier backups have the longest keep, and none is pinned
+	c.keeps(40 + 49) // the earlier backups have the longest keep, and none is pinned
 	if slices.ContainsFunc(newCatalog(c.snap()).backups["shop_data"], func(b *api.VolumeBackup) bool { return b.Pinned }) {
 		t.Error("the migration counts as an empty start")
-	}
-}
-
-func TestOlderLeaderMovesAVolume(t *testing.T) {
-	c := newCluster(t, oneDatabase)
-	c.scale("shop_db", 0)
-	c.setVersion("n3", false)
-	c.list("n2", "shop_data")
-	c.asOlderLeader(func(next *api.Cluster) {
-		next.Volumes = []api.VolumeCopy{
-			{Volume: "shop_data", Node: "n1", Slot: 1, Used: c.snap().Index, Abandoned: true},
-			{Volume: "shop_data", Node: "n2", Slot: 1, Used: c.snap().Index},
-		}
-	})
-	c.scale("shop_db", 1)
-	c.runs("shop_db.1 on n2")
-	c.setVersion("n3", true)
-	c.loseContainers("n2")
-	c.runs("shop_db.1 on n2")
-	if v := volume.Read(c.snap()).Get("shop_data"); v.Current(1).Generation.Number <= v.Copies[0].Generation.Number {
-		t.Errorf("copies: %+v", v.Copies)
 	}
 }
 

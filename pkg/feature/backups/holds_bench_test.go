@@ -15,7 +15,7 @@ func largeState() *api.Snapshot {
 		Services: map[api.ServiceID]*api.Service{"db": {ID: "db", Spec: api.ServiceSpec{Replicas: 1000}}},
 	}
 	for i := range 1000 {
-		n := &api.Node{ID: api.NodeID(fmt.Sprint("n", i)), State: api.NodeReady, Info: api.NodeInfo{}.WithFeatures()}
+		n := &api.Node{ID: api.NodeID(fmt.Sprint("n", i)), State: api.NodeReady}
 		snap.Nodes[n.ID] = n
 		for j := range 20 {
 			t := &api.Task{ID: api.TaskID(fmt.Sprint(n.ID, ".", j)), NodeID: n.ID, Desired: api.DesiredRun, Status: api.TaskStatus{State: api.TaskRunning}}

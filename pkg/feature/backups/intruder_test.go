@@ -187,7 +187,7 @@ func addNodes(t *testing.T, s *server) (*recorder, *rpc.Mux) {
 	for i, role := range []api.Role{api.RoleManager, api.RoleWorker} {
 		name := fmt.Sprint("n", i+1)
 		n := &api.Node{ID: api.NodeID(name), Hostname: name, Role: role, State: api.NodeReady, Addr: netip.AddrFrom4([4]byte{192, 0, 2, byte(i + 1)})}
-		if n.Info = n.Info.WithFeatures(); role == api.RoleWorker {
+		if role == api.RoleWorker {
 			n.Info.Volumes = []string{"data"}
 		}
 		checked(s.Replica.Commit(t.Context(), []api.Change{{Node: n}}))(t)

@@ -47,7 +47,7 @@ func BenchmarkVolumeList(b *testing.B) {
 
 // withVolumes returns a state with ten nodes, and a service for each volume.
 func withVolumes(count int, now time.Time) *api.Snapshot {
-	changes := []api.Change{{Cluster: &api.Cluster{ID: "c", FounderFormat: api.NewestFormat}}}
+	changes := []api.Change{{Cluster: &api.Cluster{ID: "c"}}}
 	for i := range 10 {
 		changes = append(changes, api.Change{Node: &api.Node{ID: api.NodeID(fmt.Sprint(i)), Hostname: fmt.Sprint("n", i), State: api.NodeReady}})
 	}

@@ -2,7 +2,6 @@ package backups
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -220,24 +219,6 @@ func TestReturnOfFilesMakesABackupDue(t *testing.T) {
 	}
 	if c.now = c.now.Add(5 * time.Minute); !isDue() {
 		t.Error("no backup is due with a fresh report")
-	}
-}
-
-// An older leader could not pin a record with unknown fields. The size still tells that the backup is empty.
-func TestEmptyBackupBesideAnOlderManager(t *testing.T) {
-	c := newCluster(t, postgresFiles)
-	c.changeNode("n3", func(n *api.Node) {
-		n.Info.Features = slices.DeleteFunc(slices.Clone(n.Info.Features), func(f api.NodeFeature) bool { return f == api.FeatureEmptyBackups })
-	})
-	c.noFiles = true
-	c.backUp("shop_data")
-	for _, r := range c.snap().Records {
-		if strings.Contains(string(r.Value), "volumeEmpty") {
-			t.Errorf("the record %s is %s", r.Key(), r.Value)
-		}
-	}
-	if c.emptyProblem() == nil {
-		t.Error("the empty backup is no problem")
 	}
 }
 

@@ -60,7 +60,7 @@ func (s *server) attend(ctx context.Context, node api.NodeID, id string, call fu
 		}
 	})
 	if failed, is := errors.AsType[*nodeError](err); is {
-		failed.unanswered = !errors.As(err, new(*api.Error)) && !errors.Is(err, rpc.ErrUnknownProcedure)
+		failed.unanswered = !errors.As(err, new(*api.Error))
 	}
 	if n := s.Replica.Snapshot().Nodes[node]; id != "" && n != nil && errors.As(context.Cause(ctx), new(obsolete)) {
 		s.endOrders(context.WithoutCancel(ctx), id, n)
@@ -103,7 +103,7 @@ func followOrder[Res any](ctx context.Context, s *server, node api.NodeID, id st
 	err := s.attend(ctx, node, id, func(ctx context.Context, c *rpc.Client) error {
 		return rpc.Follow(ctx, c, api.StreamCall[work.OrderRef, Res](work.CallFollowOrder), &work.OrderRef{ID: id}, each)
 	})
-	if answer, is := errors.AsType[*api.Error](err); is && answer.Message == work.ErrNoOrder.Error() || errors.Is(err, rpc.ErrUnknownProcedure) {
+	if answer, is := errors.AsType[*api.Error](err); is && answer.Message == work.ErrNoOrder.Error() {
 		return false, nil
 	}
 	return true, err

@@ -83,12 +83,12 @@ func TestCopyOfAnAbsentNodeIsNotTakenForTheNewest(t *testing.T) {
 func TestRestoredStateOfAClusterWithoutStamps(t *testing.T) {
 	for _, choice := range []string{"n1", "n2"} {
 		c := newCluster(t, withoutTasks)
-		c.setVersion("n3", false)
+		c.sendsNoStamps = true
 		c.must(c.deploy(oneDatabase))
-		restore := c.saveState()
+		restore := c.saveState(c.asOfVersion03)
 		c.until(api.TransferDone, request(api.TransferMove, "n2"))
 		restore()
-		c.setVersion("n3", true)
+		c.sendsNoStamps = false
 		c.settle()
 		c.runs()
 
@@ -100,13 +100,10 @@ func TestRestoredStateOfAClusterWithoutStamps(t *testing.T) {
 
 func TestLeftoverWithoutStampDelaysNoUpgrade(t *testing.T) {
 	c := newCluster(t, withoutTasks)
-	c.setVersion("n3", false)
 	c.must(c.deploy(oneDatabase))
 	c.list("n2", "shop_data")
-	c.saveState()
+	c.saveState(c.asOfVersion03)
 	c.recover()
-	c.setVersion("n3", true)
-	c.settle()
 	c.hasNoProblem()
 	c.loseContainers("n1")
 	c.runs("shop_db.1 on n1")

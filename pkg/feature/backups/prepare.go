@@ -344,7 +344,7 @@ func (p *preparation) restore(v *api.TransferVolume, one *volumeCopy) error {
 	if err != nil {
 		return err
 	}
-	v.Backup = inOldForm(chosen)
+	v.Backup = bare(chosen)
 	if p.req.Backup == "" {
 		p.warnEarlierData(chosen)
 	}

@@ -107,14 +107,14 @@ func backupsOf(snap *api.Snapshot, selected func(*api.VolumeBackup) bool) (list 
 	return list, err
 }
 
-// inOldForm returns a backup without the fields that version 0.3 lacks. A leader of that version could not change a
-// status or a transfer that has them.
-func inOldForm(b *api.VolumeBackup) *api.VolumeBackup {
-	old := *b
-	old.Cluster, old.Generation, old.DumpedBy = "", api.Generation{}, ""
-	old.Keep, old.Thinned, old.Outage, old.BeforeRestore, old.Discarded = 0, 0, 0, false, false
-	old.VolumeEmpty, old.Warning, old.LastWithFiles = false, "", false
-	return &old
+// bare returns a backup without what only its record may say: where its data is from, and how long it stays.
+// A status or a transfer keeps such a copy, and a worker's answer counts only for that much.
+func bare(b *api.VolumeBackup) *api.VolumeBackup {
+	next := *b
+	next.Cluster, next.Generation, next.DumpedBy = "", api.Generation{}, ""
+	next.Keep, next.Thinned, next.Outage, next.BeforeRestore, next.Discarded = 0, 0, 0, false, false
+	next.VolumeEmpty, next.Warning, next.LastWithFiles = false, "", false
+	return &next
 }
 
 // planEach returns the changes that plan returns for all items, or its first error.

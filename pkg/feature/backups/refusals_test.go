@@ -12,21 +12,6 @@ var withReader = strings.Replace(oneDatabase, "services:", "services:\n  web: {i
 
 var removeShop = change.RemoveStacks{RemoveStacksRequest: &api.RemoveStacksRequest{Stacks: []string{"shop"}}}
 
-func TestEmptyStartWhileAManagerIsOlder(t *testing.T) {
-	c := newCluster(t, "services: {web: {image: web}}")
-	c.setVersion("n3", false)
-	c.must(c.deploy(oneDatabase))
-	c.backUp("shop_data")
-	c.must(c.edit(removeShop))
-	for id := range c.snap().Nodes {
-		c.removeByHand(id, "shop_data")
-	}
-	c.must(c.deploy(oneDatabase))
-	if !newCatalog(c.snap()).backups["shop_data"][0].Pinned {
-		t.Error("the last backup before the empty start is not pinned")
-	}
-}
-
 func TestTransfersDoNotWaitForEachOther(t *testing.T) {
 	file := strings.Replace(oneDatabase, `"data:/data"`, `"data:/data", "files:/files"`, 1) + "  files: {x-orch: {backup: {to: offsite, every: 1h}}}\n"
 	c := newCluster(t, file)

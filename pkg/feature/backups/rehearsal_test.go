@@ -2,7 +2,6 @@ package backups
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -52,21 +51,6 @@ func TestIsolatedRehearsalRunsNoTaskWithAWayOut(t *testing.T) {
 	c.now = c.now.Add(time.Hour)
 	if c.settle(); len(c.running()) != 2 {
 		t.Errorf("after the advice, these tasks run: %v", c.running())
-	}
-}
-
-func TestIsolatedRehearsalAvoidsOlderNodes(t *testing.T) {
-	c := newCluster(t, "services: {web: {image: web}}")
-	c.commit(api.Isolations.Put(c.snap(), api.RehearsalName, &struct{}{}))
-	c.changeNode("n3", func(n *api.Node) {
-		n.Info.Features = slices.DeleteFunc(slices.Clone(n.Info.Features), func(f api.NodeFeature) bool { return f == api.FeatureIsolation })
-	})
-	c.scale("shop_web", 6)
-	if running := strings.Join(c.running(), ", "); strings.Contains(running, "n3") {
-		t.Errorf("these tasks run: %s", running)
-	}
-	if !c.snap().IgnoresRules(&c.snap().Nodes["n3"].Info) {
-		t.Error("such a node may join")
 	}
 }
 

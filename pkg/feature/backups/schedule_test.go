@@ -3,7 +3,6 @@ package backups
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -101,10 +100,6 @@ func TestBrokenBackups(t *testing.T) {
 func TestUnknownStoreIsRefused(t *testing.T) {
 	c := newCluster(t, oneDatabase)
 	wantRefusal(t, c.deploy(strings.Replace(oneDatabase, "offsite", "ofsite", 1)), "orch volume store create ofsite")
-	c.changeNode("n3", func(n *api.Node) {
-		n.Info.Features = slices.DeleteFunc(slices.Clone(n.Info.Features), func(f api.NodeFeature) bool { return f == api.FeatureBackups })
-	})
-	wantRefusal(t, c.deploy(strings.Replace(oneDatabase, "1h", "2h", 1)), "upgrade n3 first")
 }
 
 // A node that was cut off answers after its volume was restored elsewhere.

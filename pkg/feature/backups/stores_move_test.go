@@ -64,7 +64,7 @@ func TestBackupToAFormerAddressIsNotListed(t *testing.T) {
 	t.Parallel()
 	s, node := newLeader(t, "c"), rpc.NewMux()
 	putStoreAt(t, s, "/old")
-	info := api.NodeInfo{Volumes: []string{"data"}}.WithFeatures()
+	info := api.NodeInfo{Volumes: []string{"data"}}
 	checked(s.Replica.Commit(t.Context(), []api.Change{{Node: &api.Node{ID: "n1", Hostname: "n1", State: api.NodeReady, Info: info}}}))(t)
 	s.Peers = rpc.NewPoolOver(func(string, string) http.RoundTripper { return inProcess{node} })
 	rpc.ServeStream(node, api.CallTakeBackup, func(_ context.Context, _ *api.TakeRequest, send func(*api.BackupProgress) error) error {

@@ -129,22 +129,6 @@ func TestWorkerLoginTakesNoCredentialsFromTheFullOne(t *testing.T) {
 	}
 }
 
-// An older manager would send workers the full login.
-func TestWorkerLoginNeedsNewManagers(t *testing.T) {
-	c, given := newCluster(t, oneDatabase), &api.StoreLocation{Repository: "rest:https://nas/one"}
-	if format := api.FormatOf(checked(planWorkerLogin(c.snap(), "offsite", &workerLogin{Given: *given}))(t)); format <= api.FormatLists {
-		t.Errorf("version 0.5 reads format %d", format)
-	}
-	c.changeNode("n3", func(n *api.Node) {
-		n.Info.Features = slices.DeleteFunc(slices.Clone(n.Info.Features), func(f api.NodeFeature) bool { return f == api.FeatureWorkerLogins })
-	})
-	_, err := nextWorkerLogin(c.snap(), c.offsite().Access, given)
-	wantRefusal(t, err, "upgrade n3 first")
-	for _, req := range []api.Versioned{&api.CreateStoreRequest{Workers: given}, &api.UpdateStoreRequest{Workers: given}} {
-		wantRefusal(t, req.Uses().Check(c.snap().Managers()), "upgrade n3 first")
-	}
-}
-
 func TestAWorkerCannotClaimWork(t *testing.T) {
 	c := newCluster(t, `
 services:

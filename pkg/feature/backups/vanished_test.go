@@ -249,7 +249,7 @@ func TestCopyIsNotCalledLostBeforeItsNodeHasLooked(t *testing.T) {
 	if e := note(); !e.NodeDown {
 		t.Errorf("while the node is down: %+v", e)
 	}
-	c.changeNode("n1", func(n *api.Node) { n.State, n.Info = api.NodeReady, api.NodeInfo{}.WithFeatures() })
+	c.changeNode("n1", func(n *api.Node) { n.State, n.Info = api.NodeReady, api.NodeInfo{} })
 	if e := note(); e.State != api.CopyCurrent {
 		t.Errorf("while its engine starts: %+v", e)
 	}

@@ -41,7 +41,7 @@ func relay(ctx context.Context, m *feature.Manager, id api.NodeID, user *rpc.Dup
 	if err == nil {
 		err = rpc.Relay(ctx, user, node)
 	}
-	if _, answered := errors.AsType[*api.Error](err); err == nil || answered || errors.Is(err, rpc.ErrUnknownProcedure) {
+	if _, answered := errors.AsType[*api.Error](err); err == nil || answered {
 		return err
 	}
 	return api.Errorf(api.CodeUnavailable, "lost the connection to node %s: %v", n.Hostname, err) // another manager may reach it

@@ -44,7 +44,7 @@ func TestPlanHasNoOtherStack(t *testing.T) {
 	}
 	commit(api.Change{Cluster: &api.Cluster{ID: "c", Pool: api.DefaultPool}}, api.Change{Node: &api.Node{
 		ID: "n1", Hostname: "n1", Role: api.RoleManager, State: api.NodeReady, Availability: api.AvailabilityActive,
-		Addr: netip.MustParseAddr("192.0.2.1"), Info: api.NodeInfo{EngineVersion: "28", MemoryBytes: 1 << 30}.WithFeatures(),
+		Addr: netip.MustParseAddr("192.0.2.1"), Info: api.NodeInfo{EngineVersion: "28", MemoryBytes: 1 << 30},
 	}})
 	for _, stack := range []string{"shop", "payroll"} {
 		spec := specOf(stack + "_db")

@@ -16,7 +16,7 @@ var rules = make(map[string]rule)
 
 func init() {
 	unary(api.CallRenew, harmless, harmless)
-	unary(api.CallMayRepeat, harmless, harmless)
+	unary(api.CallLeader, harmless, harmless)
 	unary(api.CallInfo, harmless, func(_ *judge, res *api.Info) {
 		res.Node.Info.Volumes, res.Node.Info.SharedVolumes, res.Node.Info.Stamps = nil, nil, nil
 		res.Node.Info.RemovedVolumes, res.Node.Info.ForeignStamps = nil, nil

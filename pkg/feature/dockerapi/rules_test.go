@@ -50,30 +50,25 @@ func TestParseUntil(t *testing.T) {
 }
 
 func TestCheck(t *testing.T) {
-	const admin, whole, upgrade = "an admin of the cluster", "mounts all of /var/run", "upgrade old first"
+	const admin, whole = "an admin of the cluster", "mounts all of /var/run"
 	node := func(name string, role api.Role) *api.Node {
-		return &api.Node{ID: api.NodeID(name), Hostname: name, Role: role, State: api.NodeReady, Availability: api.AvailabilityActive, Info: api.NodeInfo{}.WithFeatures()}
+		return &api.Node{ID: api.NodeID(name), Hostname: name, Role: role, State: api.NodeReady, Availability: api.AvailabilityActive}
 	}
 	for name, tc := range map[string]struct {
-		source               string
-		asks, onWorkers, old bool
-		want                 []string
+		source          string
+		asks, onWorkers bool
+		want            []string
 	}{
 		"the engine's":        {source: "/var/run/docker.sock"},
 		"orch's":              {source: "/var/run/docker.sock", asks: true, want: []string{admin}},
 		"orch's by its path":  {source: "/run/orch/docker.sock", want: []string{admin}},
 		"only on workers":     {source: "/var/run/docker.sock", asks: true, onWorkers: true},
 		"the whole directory": {source: "/var/run/", want: []string{whole}},
-		"an old node":         {source: "/var/run/docker.sock", asks: true, old: true, want: []string{upgrade}},
-		"old, the engine's":   {source: "/var/run/docker.sock", old: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			snap := &api.Snapshot{
 				Cluster: &api.Cluster{ID: "c", Pool: "10.128.0.0/10", LeaseTimeout: api.DefaultLease},
-				Nodes:   map[api.NodeID]*api.Node{"m": node("m", api.RoleManager), "old": node("old", api.RoleWorker)},
-			}
-			if tc.old {
-				snap.Nodes["old"].Info = api.NodeInfo{}
+				Nodes:   map[api.NodeID]*api.Node{"m": node("m", api.RoleManager), "w": node("w", api.RoleWorker)},
 			}
 			spec := api.ServiceSpec{Name: "ops_panel", Mode: api.ModeReplicated, Replicas: 1, Task: api.TaskSpec{
 				Image: "panel", ClusterSocket: tc.asks, Mounts: []api.Mount{{Type: api.MountBind, Source: tc.source, Target: "/s"}},
@@ -93,15 +88,15 @@ func TestCheck(t *testing.T) {
 			}
 			first := strings.Join(said(), "\n")
 			var got []string
-			for _, words := range []string{admin, whole, upgrade} {
+			for _, words := range []string{admin, whole} {
 				if strings.Contains(first, words) {
 					got = append(got, words)
 				}
 			}
-			if diff := cmp.Diff(tc.want, got); diff != "" || !tc.old && len(snap.Services) != 1 {
+			if diff := cmp.Diff(tc.want, got); diff != "" || len(snap.Services) != 1 {
 				t.Errorf("the deploy says %q (-want +got):\n%s", first, diff)
 			}
-			if again := said(); !tc.old && len(again) > 0 {
+			if again := said(); len(again) > 0 {
 				t.Errorf("the same deploy again says %q", again)
 			}
 		})

@@ -1,29 +1,11 @@
 package frontdoor
 
 import (
-	"net/netip"
 	"testing"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 )
-
-func TestAccessRulesNeedNewFrontDoors(t *testing.T) {
-	snap := (&api.Snapshot{}).With([]api.Change{
-		{Node: &api.Node{ID: "a", Hostname: "new", Info: api.NodeInfo{}.WithFeatures()}},
-	})
-	services := []*api.Service{{Spec: routed("web", "a.test")}}
-	if err := checkAccessRules(snap, services); err != nil {
-		t.Errorf("without rules: %v", err)
-	}
-	services[0].Spec.HTTP[0].Allow = []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}
-	for version, refused := range map[string]bool{"": false, "earlier": true} {
-		door := &api.Task{ID: "door", Desired: api.DesiredRun, Spec: api.TaskSpec{Door: true, Image: api.DoorImage(version)}}
-		if err := checkAccessRules(snap.With([]api.Change{{Task: door}}), services); (err != nil) != refused {
-			t.Errorf("with a front door of the version %q: %v", version, err)
-		}
-	}
-}
 
 func TestTakenNameKeepsOtherGuards(t *testing.T) {
 	closed := func(path string) api.HTTPRoute {

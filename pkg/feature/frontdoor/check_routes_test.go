@@ -91,7 +91,7 @@ func warnings(p *change.Plan) string { return strings.Join(p.Consequences().Warn
 
 // A conflict about port 443 says that the front door has it, whichever comes first.
 func TestPortOfTheFrontDoor(t *testing.T) {
-	snap := state().With([]api.Change{{Node: &api.Node{ID: "n", State: api.NodeReady, Info: api.NodeInfo{}.WithFeatures()}}})
+	snap := state().With([]api.Change{{Node: &api.Node{ID: "n", State: api.NodeReady}}})
 	publishes := &api.DeployRequest{Stack: "a", Services: []api.ServiceSpec{spec("a_proxy")}}
 	publishes.Services[0].Ports = []api.Port{{Published: 443, Target: 443, Protocol: api.TCP}}
 	routes := &api.DeployRequest{Stack: "b", Services: []api.ServiceSpec{routed("b_web", "b.test")}}

@@ -14,7 +14,7 @@ import (
 	"github.com/orch-dev/orch/pkg/find"
 )
 
-// failuresTimeout limits the wait for the nodes. The list lacks the failures of a slower or older node.
+// failuresTimeout limits the wait for the nodes. The list lacks the failures of a slower node.
 const failuresTimeout = 2 * time.Second
 
 // routes lists the host names, with what is wrong about each. On request it adds the requests that have failed lately.

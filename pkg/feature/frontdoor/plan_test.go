@@ -12,7 +12,7 @@ import (
 func TestPlanDoor(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	node := func(id api.NodeID, version, label string) *api.Node {
-		n := &api.Node{ID: id, State: api.NodeReady, Info: api.NodeInfo{OrchVersion: version, FrontDoor: version != "old"}}
+		n := &api.Node{ID: id, State: api.NodeReady, Info: api.NodeInfo{OrchVersion: version}}
 		if label != "" {
 			n.Labels = map[string]string{api.DoorLabel: label}
 		}
@@ -41,7 +41,6 @@ func TestPlanDoor(t *testing.T) {
 	}{
 		{"an upgrade has begun", []*api.Node{node("a", "2", "")}, result{}},
 		{"the upgrade is complete", []*api.Node{node("a", "2", ""), node("b", "2", "")}, result{"orch/http:2", "node.labels.entrance!=false"}},
-		{"a node has an older version", []*api.Node{node("a", "old", ""), node("b", "old", "")}, result{}},
 		{"one node is the entrance", []*api.Node{node("a", "1", "true")}, result{"orch/http:1", "node.labels.entrance==true"}},
 		{"the entrance has the new version", []*api.Node{node("a", "v2+dirty", "true")}, result{"orch/http:v2-dirty", "node.labels.entrance==true"}},
 		{"a node is no entrance", []*api.Node{node("b", "2", "false")}, result{}},
@@ -61,10 +60,6 @@ func TestPlanDoor(t *testing.T) {
 
 	if removed := plan(snap.With([]api.Change{{Service: web, Delete: true}})); len(removed) != 1 || !removed[0].Delete {
 		t.Errorf("without a route: %+v", removed)
-	}
-	old := (&api.Snapshot{}).With([]api.Change{{Service: web}, {Node: node("a", "old", "")}})
-	if got := plan(old); got != nil {
-		t.Errorf("on a node without front door: %+v", got)
 	}
 	own := &api.Service{ID: "own", Spec: api.ServiceSpec{Name: api.DoorServiceName}}
 	if got := plan((&api.Snapshot{}).With([]api.Change{{Service: own}, {Node: node("a", "1", "")}})); got != nil {

@@ -10,17 +10,11 @@ import (
 func TestCheckExternalAccount(t *testing.T) {
 	const key = "c2VjcmV0LWtleS1vZi10aGUtdGVzdA"
 	snap := (&api.Snapshot{}).With([]api.Change{
-		{Node: &api.Node{ID: "n1", Hostname: "n1", Role: api.RoleManager}},
-		{Node: &api.Node{ID: "n2", Hostname: "n2", Role: api.RoleManager, Info: api.NodeInfo{}.WithFeatures()}},
 		{File: &api.File{ID: "a", Class: api.ClassSecret, Name: "eab", Data: []byte(key + "==\n")}},
 		{File: &api.File{ID: "b", Class: api.ClassSecret, Name: "json", Data: []byte(`{"key": "` + key + `"}`)}},
 	})
-	for _, tt := range []struct {
-		secret string
-		leader api.NodeID
-		want   string
-	}{{"eab", "n1", ""}, {"eab", "n2", "upgrade n1 first"}, {"json", "n1", "base64"}, {key, "n1", "does not exist"}} {
-		err := checkExternalAccount(snap, &api.HTTPChange{External: &api.ExternalAccount{KeyID: "id", Secret: tt.secret}}, tt.leader)
+	for _, tt := range []struct{ secret, want string }{{"eab", ""}, {"json", "base64"}, {key, "does not exist"}} {
+		err := checkExternalAccount(snap, &api.HTTPChange{External: &api.ExternalAccount{KeyID: "id", Secret: tt.secret}})
 		if (err == nil) != (tt.want == "") || err != nil && (!strings.Contains(err.Error(), tt.want) || strings.Contains(err.Error(), key)) {
 			t.Errorf("secret %s: %v, want %q without the key", tt.secret, err, tt.want)
 		}

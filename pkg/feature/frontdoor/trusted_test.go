@@ -186,25 +186,3 @@ func TestMismatchesCopyNoList(t *testing.T) {
 		t.Errorf("a search has allocated %d bytes", used)
 	}
 }
-
-func TestListsInRoutesNeedNewFrontDoors(t *testing.T) {
-	guarded := &api.Service{ID: "web", Spec: routed("web", "a.test")}
-	guarded.Spec.HTTP[0].Allow, guarded.Spec.Connections = api.Sources("192.0.2.0/24").Ranges(), api.Rate{Count: 1, Per: 1}
-	snap := (&api.Snapshot{}).With([]api.Change{
-		{Node: &api.Node{ID: "a", Info: api.NodeInfo{}.WithFeatures()}}, {Service: guarded},
-		{Task: &api.Task{ID: "door", Desired: api.DesiredRun, Spec: api.TaskSpec{Door: true, Image: api.DoorImage("earlier")}}},
-	})
-	for name, edit := range map[string]func(*api.ServiceSpec){
-		"nothing": func(*api.ServiceSpec) {},
-		"via":     func(s *api.ServiceSpec) { s.HTTP[0].Via = "192.0.2.0/24" },
-		"allow":   func(s *api.ServiceSpec) { s.HTTP[0].AllowLists = []api.ListName{"office"} },
-		"exempt":  func(s *api.ServiceSpec) { s.Exempt = "192.0.2.0/24" },
-	} {
-		next := *guarded
-		next.Spec.HTTP = []api.HTTPRoute{guarded.Spec.HTTP[0]}
-		edit(&next.Spec)
-		if err := checkAccessRules(snap, []*api.Service{&next}); (err == nil) != (name == "nothing") {
-			t.Errorf("with %s: %v", name, err)
-		}
-	}
-}

@@ -28,7 +28,7 @@ type world struct {
 func newWorld(t *testing.T, specs ...api.ServiceSpec) *world {
 	node := &api.Node{
 		ID: "n", Hostname: "n1", Role: api.RoleManager, State: api.NodeReady, Availability: api.AvailabilityActive,
-		Addr: netip.MustParseAddr("192.0.2.1"), Info: api.NodeInfo{}.WithFeatures(),
+		Addr: netip.MustParseAddr("192.0.2.1"),
 	}
 	w := &world{T: t, now: time.Date(2027, 1, 1, 10, 30, 0, 0, time.UTC), snap: &api.Snapshot{
 		Index: 1, Cluster: &api.Cluster{ID: "c", Pool: api.DefaultPool}, Nodes: map[api.NodeID]*api.Node{"n": node},
@@ -298,8 +298,6 @@ func TestRefusals(t *testing.T) {
 	refused(change.Restart{RestartRequest: &api.RestartRequest{Names: []string{"a"}}}, "a is a job with triggers: use `orch job run a` or `orch job stop a`")
 	refused(change.Scale{ScaleRequest: &api.ScaleRequest{Replicas: map[string]int{"a": 2}}}, "job a has one run at a time: scale it to 0 to pause its schedule, and to 1 to resume")
 	refused(deploy(jobSpec("b", api.JobSpec{Schedules: []api.Schedule{{Cron: "@daily", Timezone: "Local"}}})), `job b: "Local" is not a time zone; write for example Europe/Paris or UTC`)
-	w.snap.Nodes["n"].Info = api.NodeInfo{}
-	refused(deploy(jobSpec("b", api.JobSpec{})), "service b: a job with `triggers` needs orch 0.3: upgrade n1 first")
 }
 
 func TestRehearsalRunsNoJob(t *testing.T) {

@@ -73,7 +73,7 @@ func (w *world) lead() {
 
 func (w *world) join(id api.NodeID, hostname string) {
 	w.commit([]api.Change{{Node: &api.Node{
-		ID: id, Hostname: hostname, Role: api.RoleManager, State: api.NodeReady, Availability: api.AvailabilityActive, Info: api.NodeInfo{}.WithFeatures(),
+		ID: id, Hostname: hostname, Role: api.RoleManager, State: api.NodeReady, Availability: api.AvailabilityActive,
 	}}}, nil)
 }
 

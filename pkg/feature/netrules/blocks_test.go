@@ -24,8 +24,8 @@ func must[T any](v T, err error) T {
 
 func cluster() *api.Snapshot {
 	return (&api.Snapshot{}).With([]api.Change{
-		{Cluster: &api.Cluster{ID: "c", Pool: api.DefaultPool, FounderFormat: api.NewestFormat, HTTP: &api.HTTPSettings{TrustedProxies: ranges("198.51.100.0/24")}}},
-		{Node: &api.Node{ID: "n1", Hostname: "n1", Role: api.RoleManager, State: api.NodeReady, Addr: netip.MustParseAddr("192.0.2.1"), Info: api.NodeInfo{}.WithFeatures()}},
+		{Cluster: &api.Cluster{ID: "c", Pool: api.DefaultPool, HTTP: &api.HTTPSettings{TrustedProxies: ranges("198.51.100.0/24")}}},
+		{Node: &api.Node{ID: "n1", Hostname: "n1", Role: api.RoleManager, State: api.NodeReady, Addr: netip.MustParseAddr("192.0.2.1")}},
 	})
 }
 
@@ -95,13 +95,9 @@ func TestRefusedBlocks(t *testing.T) {
 	if _, _, err := planBlocks(cluster().With(full), &api.BlockRequest{Clients: many[:1]}, t0); err == nil || !strings.Contains(err.Error(), "100001 blocks") {
 		t.Errorf("one more than the most: %v", err)
 	}
-	snap := cluster().With([]api.Change{{Node: &api.Node{ID: "old", Hostname: "old", Role: api.RoleManager, State: api.NodeDown}}})
-	if _, _, err := planBlocks(snap, &api.BlockRequest{Clients: ranges("203.0.113.9")}, t0); err == nil || !strings.Contains(err.Error(), "upgrade old first") {
-		t.Errorf("with an older manager: %v", err)
-	}
 }
 
-// A proxy that becomes trusted later must not be blocked either, and a node that goes back is a problem.
+// A proxy that becomes trusted later must not be blocked either.
 func TestLaterChanges(t *testing.T) {
 	changes, _, err := planBlocks(cluster(), &api.BlockRequest{Clients: ranges("203.0.113.9")}, t0)
 	snap := cluster().With(must(changes, err))
@@ -110,36 +106,18 @@ func TestLaterChanges(t *testing.T) {
 	if _, err := must(configure(t.Context(), nil, nil))(snap, &next); err == nil || !strings.Contains(err.Error(), "`orch net unblock 203.0.113.9`") {
 		t.Errorf("trusting a blocked proxy: %v", err)
 	}
-	older := []api.Change{{Node: &api.Node{ID: "old", Hostname: "old", State: api.NodeReady}}}
-	if with, without := problems(snap.With(older), t0), problems(cluster().With(older), t0); len(with) != 1 || with[0].Name != "old" || len(without) > 0 {
-		t.Errorf("problems with rules: %v; without: %v", with, without)
-	}
 }
 
-// A worker reports its address and its version itself, so neither may keep an admin from blocking a client.
+// A worker reports its address itself, so that must not keep an admin from blocking a client.
 func TestWorkerPreventsNoBlock(t *testing.T) {
-	worker := func(addr string, info api.NodeInfo) *api.Snapshot {
-		n := &api.Node{ID: "w", Hostname: "w", Role: api.RoleWorker, State: api.NodeReady, Addr: netip.MustParseAddr(addr), Info: info}
-		return cluster().With([]api.Change{{Node: n}})
+	worker := &api.Node{ID: "w", Hostname: "w", Role: api.RoleWorker, State: api.NodeReady, Addr: netip.MustParseAddr("203.0.113.9")}
+	snap := cluster().With([]api.Change{{Node: worker}})
+	changes, res, err := planBlocks(snap, &api.BlockRequest{Clients: ranges("203.0.113.8/31")}, t0)
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, test := range []struct {
-		snap             *api.Snapshot
-		blocked, warning string
-	}{
-		{worker("203.0.113.9", api.NodeInfo{}.WithFeatures()), "[203.0.113.8/32]", "203.0.113.9 is not blocked while it is the address of node w"},
-		{worker("192.0.2.2", api.NodeInfo{}), "[203.0.113.8/31]", "node w runs an older version of orch, and ignores the block: upgrade it with `orch cluster upgrade`"},
-	} {
-		changes, res, err := planBlocks(test.snap, &api.BlockRequest{Clients: ranges("203.0.113.8/31")}, t0)
-		if err != nil {
-			t.Error(err)
-			continue
-		}
-		if diff := cmp.Diff([]string{test.blocked, test.warning}, append([]string{blocked(test.snap.With(changes))}, res.Warnings...)); diff != "" {
-			t.Errorf("blocks and warnings (-want +got):\n%s", diff)
-		}
-	}
-	list := &api.SetListRequest{Name: "bad", Ranges: ranges("203.0.113.8"), Block: new(true)}
-	if _, res, err := planList(worker("192.0.2.2", api.NodeInfo{}), list); err != nil || len(res.Warnings) != 1 {
-		t.Errorf("a blocked list beside an older worker: %+v, %v", res, err)
+	want := []string{"[203.0.113.8/32]", "203.0.113.9 is not blocked while it is the address of node w"}
+	if diff := cmp.Diff(want, append([]string{blocked(snap.With(changes))}, res.Warnings...)); diff != "" {
+		t.Errorf("blocks and warnings (-want +got):\n%s", diff)
 	}
 }

@@ -107,10 +107,6 @@ func TestRefusals(t *testing.T) {
 	if _, err := deploy(cluster(), many...); err == nil || !strings.Contains(err.Error(), "21000 entries of reach and allow: at most 20000") {
 		t.Errorf("too many rules: %v", err)
 	}
-	older := cluster().With([]api.Change{{Node: &api.Node{ID: "old", Hostname: "old", State: api.NodeDown}}})
-	if _, err := deploy(older, service("web", "db:3306")); err == nil || !strings.Contains(err.Error(), "upgrade old first") {
-		t.Errorf("with an older node: %v", err)
-	}
 }
 
 // The names of tasks count before the tasks exist.

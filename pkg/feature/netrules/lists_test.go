@@ -103,21 +103,6 @@ func TestLargestListFitsIntoAnEntry(t *testing.T) {
 	}
 }
 
-func TestListsWithAnOlderNode(t *testing.T) {
-	info := api.NodeInfo{}.WithFeatures()
-	info.Features = slices.DeleteFunc(slices.Clone(info.Features), func(f api.NodeFeature) bool { return f == api.FeatureLists })
-	older := []api.Change{{Node: &api.Node{ID: "old", Hostname: "old", State: api.NodeReady, Info: info}}}
-	req := api.SetListRequest{Name: "geo", Ranges: numbered(2)}
-	_, _, err := planList(cluster().With(older), &req)
-	wantError(t, err, "upgrade old first")
-
-	wentBack := withList(t, cluster(), req).With(older)
-	if with, without := problems(wentBack, t0), problems(cluster().With(older), t0); len(with) != 1 || len(without) > 0 {
-		t.Errorf("problems with a list: %v; without: %v", with, without)
-	}
-	withList(t, wentBack, api.SetListRequest{Name: "geo", Ranges: numbered(3)})
-}
-
 func TestListInUse(t *testing.T) {
 	free := withList(t, cluster(), api.SetListRequest{Name: "geo", Ranges: ranges("203.0.113.0/24")})
 	reach := &api.Reach{Targets: []api.Target{{Host: "list:geo"}}}

@@ -93,7 +93,7 @@ func TestQueueKeepsCodes(t *testing.T) {
 
 func TestTargets(t *testing.T) {
 	const url = "https://hooks.example.com/s3cr3t"
-	manager := &api.Node{ID: "n1", Hostname: "n1", Role: api.RoleManager, Info: api.NodeInfo{}.WithFeatures()}
+	manager := &api.Node{ID: "n1", Hostname: "n1", Role: api.RoleManager}
 	snap := &api.Snapshot{Cluster: &api.Cluster{ID: "c1"}, Nodes: map[api.NodeID]*api.Node{"n1": manager}}
 	add := func(want string, req api.AddNotifyRequest) {
 		t.Helper()
@@ -135,9 +135,6 @@ func TestTargets(t *testing.T) {
 	if diff := cmp.Diff(want, list.Targets); diff != "" || err != nil || len(problems(snap, t0)) > 0 {
 		t.Errorf("after --replace: %v, %v, targets (-want +got):\n%s", err, problems(snap, t0), diff)
 	}
-
-	manager.Info = api.NodeInfo{Features: []api.NodeFeature{api.FeatureRecords}}
-	add("upgrade n1 first", api.AddNotifyRequest{Name: "x", URL: url})
 }
 
 func TestWhoTellsOfTheQuorum(t *testing.T) {

@@ -12,18 +12,16 @@ import (
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
-// The feature's records. A target has one of each kind, with its name as the ID.
+// The feature's records. A target has one of each kind, and one of news.ToldRecords, with its name as the ID.
 var (
 	targetRecords = api.RecordKind[send.Target]{Name: "notification target"}
-	toldRecords   = api.RecordKind[news.Told]{Name: "notification memory"}
 	queueRecords  = api.RecordKind[queue]{Name: "notification queue"}
 )
 
-// timerRecords has a record for each target whose patience is running. Older managers ignore these records.
+// timerRecords has a record for each target whose patience is running.
 var timerRecords = api.RecordKind[news.Saved]{Name: "notification timers"}
 
-// codeRecords has the codes of each queue's items, by the message's ID. An older leader could not change a queue that
-// had them, because it does not know the field.
+// codeRecords has the codes of each queue's items, by the message's ID.
 var codeRecords = api.RecordKind[map[string][]api.ProblemCode]{Name: "notification codes"}
 
 const (

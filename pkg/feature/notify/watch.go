@@ -138,7 +138,7 @@ func anticipates(cluster *overview.Cluster, snap *api.Snapshot) bool {
 }
 
 func (w *watcher) plan(snap *api.Snapshot, in news.Input) ([]api.Change, news.Watch, error) {
-	known, err := toldRecords.Get(snap, in.Target)
+	known, err := news.ToldRecords.Get(snap, in.Target)
 	if known == nil {
 		return nil, news.Watch{}, err
 	}
@@ -148,7 +148,7 @@ func (w *watcher) plan(snap *api.Snapshot, in news.Input) ([]api.Change, news.Wa
 		watch = saved.Resume(in.Now, in.Settings.After)
 	}
 	messages, next, watch := news.Plan(in, *known, watch)
-	told, errTold := toldRecords.Put(snap, in.Target, &next)
+	told, errTold := news.ToldRecords.Put(snap, in.Target, &next)
 	queued, err := changeQueue(snap, in.Target, func(q *queue) {
 		for _, m := range messages {
 			q.push(w.stamp(m))

@@ -3,7 +3,6 @@ package reboots
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"sync/atomic"
 	"time"
@@ -84,7 +83,7 @@ func (m *Machine) tell(ctx context.Context, notice reboot.Notice) (done bool) {
 	wait.Poll(ctx, pollInterval, func() bool {
 		var progress *api.RebootProgress
 		if progress, err = m.call(ctx, notice); err != nil {
-			isRefused := errors.Is(err, rpc.ErrUnknownProcedure) || api.CodeOf(err) == api.CodeConflict || api.CodeOf(err) == api.CodeInvalid
+			isRefused := api.CodeOf(err) == api.CodeConflict || api.CodeOf(err) == api.CodeInvalid
 			return isRefused || time.Since(answered) >= leaderPatience
 		}
 		if done = progress.Waiting == ""; !done && progress.Waiting != waiting {

@@ -35,7 +35,7 @@ func newCluster(t *testing.T) *cluster {
 	c := &cluster{t: t, store: replicated.New(), checks: []change.Check{new(recorder).record}, now: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
 	c.commit(api.Change{Cluster: &api.Cluster{ID: "c", Pool: api.DefaultPool}}, api.Change{Node: &api.Node{
 		ID: "n1", Hostname: "n1", Role: api.RoleManager, State: api.NodeReady, Availability: api.AvailabilityActive,
-		Addr: netip.MustParseAddr("192.0.2.1"), Info: api.NodeInfo{EngineVersion: "28", MemoryBytes: 16 << 30}.WithFeatures(),
+		Addr: netip.MustParseAddr("192.0.2.1"), Info: api.NodeInfo{EngineVersion: "28", MemoryBytes: 16 << 30},
 	}})
 	return c
 }

@@ -18,7 +18,6 @@ func TestRelease(t *testing.T) {
 		Stack: "shop", Number: 1, At: plan.Now(), By: alice, Message: "the first", Outcome: api.ReleaseSucceeded,
 		Images: []api.ReleaseImage{{Service: "shop_db", Image: "db:1", Changed: true}, {Service: "shop_web", Image: "web:1", Pin: api.ImagePin{ID: "sha256:1"}, Changed: true}},
 	}}, must(List(c.snap())))
-	equal(t, "format", api.FormatFirst, c.snap().Format())
 	described := plan.Describe()
 	equal(t, "objects of the plan", []api.PlannedObject{{Kind: "network", Name: "shop_default", Action: api.ActionCreated}}, described.Objects)
 	equal(t, "warnings", nil, described.Warnings)
@@ -51,8 +50,8 @@ func TestHistoryIsBounded(t *testing.T) {
 	equal(t, "files after the stack's removal", 0, len(c.snap().Files))
 }
 
-// A leader of version 0.2 records nothing.
-func TestOlderLeader(t *testing.T) {
+// A state of version 0.2 has no releases.
+func TestStackWithoutHistory(t *testing.T) {
 	c := newCluster(t)
 	c.checks = nil
 	c.do(withFile(deploy(service("web", "web:1")), api.ClassSecret, "key", "first"))

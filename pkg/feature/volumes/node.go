@@ -50,7 +50,7 @@ func (cfg Config) sweep(ctx context.Context) {
 }
 
 // hasSlot reports whether a service has a slot. A removed service (nil) has none. A service that
-// is scaled to 0 keeps all. Managers of 0.1 send no slot, which counts as 0.
+// is scaled to 0 keeps all.
 func hasSlot(svc *api.Service, slot int) bool {
 	switch {
 	case svc == nil:

@@ -63,13 +63,12 @@ func TestSilentNodeIsNoProofOfNoWriter(t *testing.T) {
 		answered bool
 		want     verdict
 	}{
-		"it answers":             {api.NodeReady, has.WithFeatures(), true, verdict{}},
-		"it has the volume":      {api.NodeReady, has.WithFeatures(), false, verdict{askedAgain: 1, refusals: 1}},
-		renamed:                  {api.NodeReady, has.WithFeatures(), false, verdict{askedAgain: 1}},
-		"it is down":             {api.NodeDown, has.WithFeatures(), false, verdict{warnings: 1}},
-		"it is too old":          {api.NodeReady, has, false, verdict{warnings: 1}},
-		"its volumes are unsure": {api.NodeReady, api.NodeInfo{EngineSilent: true}.WithFeatures(), false, verdict{warnings: 1}},
-		"it lacks the volume":    {api.NodeReady, api.NodeInfo{EngineVersion: "28"}.WithFeatures(), false, verdict{}},
+		"it answers":             {api.NodeReady, has, true, verdict{}},
+		"it has the volume":      {api.NodeReady, has, false, verdict{askedAgain: 1, refusals: 1}},
+		renamed:                  {api.NodeReady, has, false, verdict{askedAgain: 1}},
+		"it is down":             {api.NodeDown, has, false, verdict{warnings: 1}},
+		"its volumes are unsure": {api.NodeReady, api.NodeInfo{EngineSilent: true}, false, verdict{warnings: 1}},
+		"it lacks the volume":    {api.NodeReady, api.NodeInfo{EngineVersion: "28"}, false, verdict{}},
 	} {
 		snap := &api.Snapshot{Nodes: map[api.NodeID]*api.Node{"a": {ID: "a", Hostname: "n1", State: tt.state, Info: tt.info}}}
 		writes, made := newWrites(snap, spec), map[api.NodeID][]api.MadeVolume{}
@@ -89,7 +88,7 @@ func TestSilentNodeIsNoProofOfNoWriter(t *testing.T) {
 func TestNodeThatBecomesReadyDuringTheCheckIsAsked(t *testing.T) {
 	snap := &api.Snapshot{}
 	set := func(name string, state api.NodeState) {
-		info := api.NodeInfo{EngineVersion: "28", Volumes: []string{"shop_data"}}.WithFeatures()
+		info := api.NodeInfo{EngineVersion: "28", Volumes: []string{"shop_data"}}
 		snap = snap.With([]api.Change{{Node: &api.Node{ID: api.NodeID(name), Hostname: name, State: state, Info: info}}})
 	}
 	for _, name := range []string{"early", "late", "silent"} {

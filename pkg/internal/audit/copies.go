@@ -76,7 +76,7 @@ func (t *Trail) Copy(ctx context.Context, peers *rpc.Pool, others func() []strin
 	})
 }
 
-// follow copies the records of one manager until ctx ends. A manager that is down, or runs an older version, is
+// follow copies the records of one manager until ctx ends. A manager that is down is
 // asked again.
 func (t *Trail) follow(ctx context.Context, peers *rpc.Pool, addr string, others func() []string) {
 	wait.Poll(ctx, copyRetry, func() bool {

@@ -50,7 +50,7 @@ func init() {
 	sumUpRoutine()
 	for _, path := range []string{
 		// Viewers may not make these reads, but their responses have no key.
-		api.CallSurvey.Path, api.CallRestored.Path, api.CallMayRepeat.Path, api.CallUsers.Path, api.CallImageOffer.Path,
+		api.CallSurvey.Path, api.CallRestored.Path, api.CallLeader.Path, api.CallUsers.Path, api.CallImageOffer.Path,
 		api.CallPlan.Path, api.CallPlanRollBack.Path, api.CallPlanReboots.Path, api.CallBreakIn.Path, api.CallAskBypassed.Path,
 		// Commands on a worker ask their own node for these.
 		api.CallDiagnose.Path, api.CallBypassed.Path, api.CallNetFrontends.Path, api.CallNetFlows.Path, api.CallNetDrops.Path, api.CallNetTrace.Path,

@@ -76,9 +76,6 @@ func (l *Leader) visit(ctx context.Context, snap *api.Snapshot, node *api.Node) 
 	client := rpc.NewPinnedClient(l.Security, node.APIAddr(), old)
 	defer client.Close()
 	asked, err := rpc.Do(ctx, client, CallRequest, &api.Empty{})
-	if errors.Is(err, rpc.ErrUnknownProcedure) {
-		return errors.New("its version of orch is too old for that: install this manager's version there")
-	}
 	if err != nil {
 		return err
 	}

@@ -20,11 +20,10 @@ const lostDatabase = "service db has the database in /srv/db only on two: `orch 
 // databaseInAPath returns a state as version 0.5 has it. The manager m2 runs a database in one of its paths.
 func databaseInAPath() []api.Change {
 	task := api.TaskSpec{Image: "mysql:8", Mounts: []api.Mount{{Type: api.MountBind, Source: "/srv/db", Target: "/var/lib/mysql"}}}
-	info := api.NodeInfo{}.WithFeatures()
 	return []api.Change{
 		{Cluster: &api.Cluster{ID: "c"}},
-		{Node: &api.Node{ID: "m1", Hostname: "one", Role: api.RoleManager, Info: info}},
-		{Node: &api.Node{ID: "m2", Hostname: "two", Role: api.RoleManager, Info: info}},
+		{Node: &api.Node{ID: "m1", Hostname: "one", Role: api.RoleManager}},
+		{Node: &api.Node{ID: "m2", Hostname: "two", Role: api.RoleManager}},
 		{Service: &api.Service{ID: "db", Spec: api.ServiceSpec{Name: "db", Mode: api.ModeReplicated, Replicas: 1, Task: task}}},
 		{Task: &api.Task{ID: "t", ServiceID: "db", NodeID: "m2", Slot: 1, Spec: task, Status: api.TaskStatus{State: api.TaskRunning}}},
 	}

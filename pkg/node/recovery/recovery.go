@@ -126,14 +126,19 @@ func askGroups(ctx context.Context, peers *rpc.Pool, managers []api.SurveyedMana
 	return managers
 }
 
-// FindLater returns the address and the epoch of a manager whose epoch is after own; "" if none answers.
-func FindLater(ctx context.Context, peers *rpc.Pool, own uint64, addrs ...string) (addr string, epoch uint64) {
+// AskAt asks the managers at some addresses for their view of the Raft group.
+func AskAt(ctx context.Context, peers *rpc.Pool, addrs ...string) []api.SurveyedManager {
 	others := make([]api.SurveyedManager, len(addrs))
 	for i := range addrs {
 		others[i].Addr = addrs[i]
 	}
+	return askGroups(ctx, peers, others)
+}
+
+// FindLater returns the address and the epoch of a manager whose epoch is after own; "" if there is none.
+func FindLater(own uint64, others []api.SurveyedManager) (addr string, epoch uint64) {
 	epoch = own
-	for _, other := range askGroups(ctx, peers, others) {
+	for _, other := range others {
 		if other.Group.Epoch > epoch {
 			addr, epoch = other.Addr, other.Group.Epoch
 		}

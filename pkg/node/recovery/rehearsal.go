@@ -32,7 +32,7 @@ func planRehearsal(snap *api.Snapshot) ([]api.Change, error) {
 	for _, n := range api.Sorted(snap.Nodes) {
 		changes = append(changes, api.Change{Node: n, Delete: true})
 	}
-	mark, err := api.Rehearsals.Put(snap.With(changes), api.RehearsalName, &api.Rehearsal{Began: time.Now().UTC()}) // without the old managers' versions
+	mark, err := api.Rehearsals.Put(snap, api.RehearsalName, &api.Rehearsal{Began: time.Now().UTC()})
 	snap, changes = snap.With(mark), append(changes, mark...)
 	for _, t := range api.Sorted(snap.Tasks) {
 		if svc := snap.Services[t.ServiceID]; svc != nil && snap.Withholds(svc) && t.Status.State == api.TaskPending {

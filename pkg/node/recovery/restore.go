@@ -16,6 +16,7 @@ import (
 	"github.com/orch-dev/orch/pkg/backup"
 	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/feature/backups"
+	"github.com/orch-dev/orch/pkg/internal/migration"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/seal"
 	"github.com/orch-dev/orch/pkg/volume"
@@ -54,7 +55,7 @@ func Fetch(ctx context.Context, stores backups.Config, req *api.RestoreFromStore
 	return &Saved{Store: state, from: fetched, fromStore: true}, amend(state, fetched.PlanAdopt)
 }
 
-// Prepare makes the state agree with its stores of backups, and returns its cluster.
+// Prepare migrates the state, makes it agree with its stores of backups, and returns its cluster.
 func (s *Saved) Prepare(ctx context.Context, stores backups.Config, req *api.RestoreRequest) (*api.Cluster, error) {
 	if req.Isolate && !req.Rehearse {
 		return nil, api.Errorf(api.CodeInvalid, "only a rehearsal can be isolated: give --rehearse too")
@@ -62,9 +63,9 @@ func (s *Saved) Prepare(ctx context.Context, stores backups.Config, req *api.Res
 	if s.Snapshot().Cluster == nil {
 		return nil, api.Errorf(api.CodeInvalid, "the backup contains no cluster")
 	}
-	err := amend(s.Store, func(snap *api.Snapshot) ([]api.Change, error) { return s.from.Reconcile(ctx, stores, snap) })
-	if err == nil { // a state of version 0.5 has no homes, and its nodes are about to be removed
-		err = amend(s.Store, func(snap *api.Snapshot) ([]api.Change, error) { return database.PlanHomes(snap), nil })
+	err := amend(s.Store, func(snap *api.Snapshot) ([]api.Change, error) { return migration.Plan(snap, time.Now().UTC()), nil })
+	if err == nil {
+		err = amend(s.Store, func(snap *api.Snapshot) ([]api.Change, error) { return s.from.Reconcile(ctx, stores, snap) })
 	}
 	if err == nil {
 		err = amend(s.Store, planUnknownPasts)

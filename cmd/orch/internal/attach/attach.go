@@ -26,7 +26,7 @@ import (
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
-// answerTime limits the wait for a manager's first answer. Older versions never answer.
+// answerTime limits the wait for a manager's first answer.
 const answerTime = 20 * time.Second
 
 // Open opens a stream to a task, and returns when the task is found. It tries other managers if one fails, but
@@ -71,12 +71,8 @@ func open(ctx context.Context, client *rpc.Client, req *api.AttachRequest, notic
 		stream.Close()
 		select {
 		case <-late:
-			return nil, nil, api.Errorf(api.CodeInternal, "no answer within %v: if the daemon is older than this command line, restart it", answerTime)
+			return nil, nil, api.Errorf(api.CodeInternal, "the manager has not answered within %v", answerTime)
 		default:
-		}
-		// Older managers take an unknown procedure for one of their own.
-		if errors.Is(err, rpc.ErrUnknownProcedure) || api.CodeOf(err) == api.CodeDenied && strings.Contains(err.Error(), api.CallAttach.Path) {
-			err = api.Errorf(api.CodeInvalid, "the manager that was called runs an older version of orch, without this command: upgrade it")
 		}
 		return nil, nil, err
 	}

@@ -127,8 +127,7 @@ func build(cmd *cobra.Command, c *cli.Daemon, store *images.Store, b *api.ImageB
 	if err != nil {
 		return "", err
 	}
-	// Version 0.2 lacks this procedure. Without the call, the image is merely never removed.
-	_, _ = cli.Call(cmd, c, api.CallImageBuilt, built)
+	_, _ = cli.Call(cmd, c, api.CallImageBuilt, built) // after an error, the image is merely never removed
 	holders, err := cli.Call(cmd, c, api.CallImageHolders, &api.ImageRequest{ID: id})
 	if err != nil || len(holders.Nodes) > 0 {
 		return id, err

@@ -8,7 +8,7 @@ import (
 )
 
 func node(name, arch string, role api.Role, changes ...func(*api.Node)) *api.Node {
-	n := &api.Node{Hostname: name, Role: role, State: api.NodeReady, Availability: api.AvailabilityActive, Info: api.NodeInfo{OS: "linux", Arch: arch}.WithFeatures()}
+	n := &api.Node{Hostname: name, Role: role, State: api.NodeReady, Availability: api.AvailabilityActive, Info: api.NodeInfo{OS: "linux", Arch: arch}}
 	for _, change := range changes {
 		change(n)
 	}
@@ -16,7 +16,6 @@ func node(name, arch string, role api.Role, changes ...func(*api.Node)) *api.Nod
 }
 
 func drained(n *api.Node) { n.Availability = api.AvailabilityDrain }
-func old(n *api.Node)     { n.Info.Features = nil }
 
 func TestChoice(t *testing.T) {
 	const manager, worker = api.RoleManager, api.RoleWorker
@@ -37,12 +36,7 @@ func TestChoice(t *testing.T) {
 		"platform of no node":       {nodes: mixed, build: api.ImageBuild{Platform: "linux/riscv64"}, want: "[linux/riscv64] b"},
 		"platforms of the file":     {nodes: mixed, build: api.ImageBuild{Platforms: []string{"linux/s390x", "linux/amd64"}}, want: "[linux/amd64] b"},
 		"drained manager":           {nodes: []*api.Node{node("a", "x86_64", manager, drained), node("b", "aarch64", worker)}, want: "[linux/arm64] b"},
-		"old manager":               {nodes: []*api.Node{node("a", "x86_64", manager, old), node("b", "x86_64", worker)}, want: "[linux/amd64] b"},
 		"all drained":               {nodes: []*api.Node{node("a", "x86_64", manager, drained)}, want: "[linux/amd64] no node is ready and active: see `orch node ls`"},
-		"all old": {
-			nodes: []*api.Node{node("a", "x86_64", manager, old)},
-			want:  "[linux/amd64] some nodes run a version of orch without builds for other machines: upgrade a first",
-		},
 	} {
 		platforms := platformsFor(&c.build, c.placement, c.nodes)
 		n, err := builderFor(platforms, c.nodes)

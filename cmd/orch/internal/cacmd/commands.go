@@ -127,7 +127,7 @@ let it sign the next authority's name and key, and give that certificate with --
 					return fmt.Errorf("the rotation has begun, but this user has no new certificate yet; any command tries again: %w", err)
 				}
 			}
-			if list, err := cli.Call(cmd, c, api.CallRoutes, &api.RoutesRequest{}); err == nil { // older managers know no host names
+			if list, err := cli.Call(cmd, c, api.CallRoutes, &api.RoutesRequest{}); err == nil { // the rotation has begun either way
 				fmt.Fprint(cmd.ErrOrStderr(), privateNamesWarning(list.Routes))
 			}
 			if detach {

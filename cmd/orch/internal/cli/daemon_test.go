@@ -26,7 +26,9 @@ func interruptedCall[Req, Res any](t *testing.T, procedure api.UnaryCall[Req, Re
 	defer client.Close()
 	cmd := &cobra.Command{}
 	cmd.SetContext(ctx)
-	_, err := Call(cmd, NewDaemon(client), procedure, new(Req))
+	known := NewDaemon(client)
+	known.protocol = &api.ClusterProtocol{Lowest: api.ThisProtocol} // so the call itself is interrupted
+	_, err := Call(cmd, known, procedure, new(Req))
 	return err
 }
 

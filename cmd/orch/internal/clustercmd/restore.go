@@ -71,7 +71,7 @@ Add --isolate, so that they cannot call the outside, as to send mail or to charg
 			if cmd.Flags().Changed("epoch") {
 				r.req.Epoch = &r.epoch
 			}
-			if err := r.checkDaemon(cmd); err != nil {
+			if err := r.daemon.CheckDaemon(cmd.Context()); err != nil {
 				return err
 			}
 			if r.req.Force {
@@ -101,21 +101,6 @@ Add --isolate, so that they cannot call the outside, as to send mail or to charg
 	return cmd
 }
 
-// checkDaemon refuses flags that the daemon would ignore.
-func (r *clusterRestore) checkDaemon(cmd *cobra.Command) error {
-	if !r.req.Rehearse && r.req.Epoch == nil {
-		return nil
-	}
-	known, err := cli.Call(cmd, r.daemon, api.CallRestored, &api.Empty{})
-	if errors.Is(err, rpc.ErrUnknownProcedure) {
-		return errors.New("this node's daemon is too old for --rehearse and --epoch: upgrade orch, and restart the daemon")
-	}
-	if err == nil && r.req.Isolate && !known.CanIsolate {
-		return errors.New("this node's daemon is too old for --isolate: upgrade orch, and restart the daemon")
-	}
-	return err
-}
-
 func (r *clusterRestore) fromFile(cmd *cobra.Command, name string) error {
 	head, err := checkBackup(name)
 	if err != nil {
@@ -130,7 +115,6 @@ func (r *clusterRestore) fromFile(cmd *cobra.Command, name string) error {
 	}
 	left, err := cli.Call(cmd, r.daemon, api.CallRestored, &api.Empty{})
 	switch {
-	case errors.Is(err, rpc.ErrUnknownProcedure): // an older daemon has read no store
 	case err != nil:
 		return fmt.Errorf("the cluster is restored, but the daemon does not describe the result: %w", err)
 	case left.Rehearsal:

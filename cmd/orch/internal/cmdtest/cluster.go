@@ -60,10 +60,11 @@ time NOW
 func (f *FakeCluster) Reset() {
 	f.Writes.Store(0)
 	f.Answers.Clear()
-	f.SetNode("0.4", true)
+	f.SetNode("0.7", true)
 	changed := api.Plan{Services: []api.PlannedService{{Name: "web", Action: api.ActionUpdated}}}
 	unused := api.VolumeList{Volumes: []api.VolumeEntry{CopyOn("n1", "unused", api.CopyCurrent)}}
 	for path, answer := range map[string]any{
+		api.CallLeader.Path:       api.ClusterProtocol{Lowest: api.ThisProtocol},
 		api.CallVolumes.Path:      unused,
 		api.CallPlan.Path:         changed,
 		api.CallPlanRollBack.Path: changed,
@@ -84,10 +85,10 @@ func (f *FakeCluster) Reset() {
 	f.Answers.Store(api.CallReplaceCertificates.Path, api.ReplacedCertificates{Hosts: []string{"example.com"}})
 }
 
-// SetNode describes the only node. The packages have version 0.4.
+// SetNode describes the only node. The packages have version 0.7.
 func (f *FakeCluster) SetNode(version string, voter bool) {
 	node := api.Node{ID: "id-n1", Hostname: "n1", Addr: netip.MustParseAddr("192.0.2.1"), Role: api.RoleManager, State: api.NodeReady,
-		Info: api.NodeInfo{OrchVersion: version, EngineVersion: "28"}}
+		Info: api.NodeInfo{OrchVersion: version, EngineVersion: "28"}.WithProtocol()}
 	f.Answers.Store(api.CallNodes.Path, api.NodeList{Nodes: []api.NodeEntry{{Node: node, Leader: true, Voter: voter}}})
 	f.Answers.Store(api.CallInfo.Path, api.Info{Node: node, ClusterID: "ours"})
 }
@@ -99,7 +100,7 @@ func NewFakeCluster(t *testing.T) *FakeCluster {
 	f.Reset()
 	for name, content := range map[string]string{
 		"compose.yaml":            "services: {web: {image: nginx}}",
-		"dist/orch_0.4_amd64.deb": "a package",
+		"dist/orch_0.7_amd64.deb": "a package",
 		"bin/ssh":                 fakeSSH,
 		"bin/root@new":            newMachine,
 		"bin/root@n1":             `{"format": "deb", "machine": "x86_64", "info": {"node": {"id": "id-n1"}}}` + "\n",
@@ -155,10 +156,4 @@ func (f *FakeCluster) serve(w http.ResponseWriter, r *http.Request, leader http.
 	}
 	w.Header().Set("Content-Type", r.Header.Get("Content-Type"))
 	_ = json.NewEncoder(w).Encode(answer)
-}
-
-// Upgrade gives the only node this version of orch.
-func (f *FakeCluster) Upgrade() {
-	node := api.Node{ID: "id-n1", Hostname: "n1", Role: api.RoleManager, State: api.NodeReady, Info: api.NodeInfo{OrchVersion: "0.6", EngineVersion: "28"}.WithFeatures()}
-	f.Answers.Store(api.CallNodes.Path, api.NodeList{Nodes: []api.NodeEntry{{Node: node, Leader: true, Voter: true}}})
 }

@@ -23,13 +23,14 @@ type VolumeLeader struct {
 	// Watch answers the calls that watch a transfer, counted from 1. Without it, the transfer is done at once.
 	Watch func(ctx context.Context, n int, t api.Transfer, send func(*api.Transfer) error) error
 
-	mu      sync.Mutex
-	Host    string
-	Mux     *rpc.Mux
-	Started []api.TransferRequest
-	running *api.Transfer
-	watches int
-	calls   []string // that change something or wait for services
+	mu           sync.Mutex
+	Host         string
+	Mux          *rpc.Mux
+	Started      []api.TransferRequest
+	availability map[string]api.Availability // by hostname
+	running      *api.Transfer
+	watches      int
+	calls        []string // that change something or wait for services
 }
 
 // Backup is the backup from which a VolumeLeader restores.
@@ -46,9 +47,15 @@ func (l *VolumeLeader) Note(format string, args ...any) {
 // Serve serves the leader on a socket until the test ends.
 func (l *VolumeLeader) Serve(t *testing.T) *VolumeLeader {
 	l.Mux = rpc.NewMux()
+	l.availability = map[string]api.Availability{"n1": api.AvailabilityActive, "n2": api.AvailabilityActive, "n3": api.AvailabilityActive}
 	rpc.Serve(l.Mux, api.CallVolumes, func(context.Context, *api.VolumesRequest) (*api.VolumeList, error) {
 		return &api.VolumeList{Volumes: l.Volumes}, nil
 	})
+	rpc.Serve(l.Mux, api.CallServices, func(context.Context, *api.ServicesRequest) (*api.ServiceList, error) {
+		return &api.ServiceList{Services: []api.ServiceEntry{{Service: api.Service{Spec: api.ServiceSpec{Name: "agent", Mode: api.ModeGlobal}}}}}, nil
+	})
+	rpc.Serve(l.Mux, api.CallTasks, func(context.Context, *api.TasksRequest) (*api.TaskList, error) { return &api.TaskList{}, nil })
+	rpc.Serve(l.Mux, api.CallNodes, l.nodes)
 	rpc.Serve(l.Mux, api.CallStartTransfer, l.start)
 	rpc.ServeStream(l.Mux, api.CallWatchTransfer, l.watchTransfer)
 	rpc.ServeStream(l.Mux, api.CallWatchStack, func(_ context.Context, _ *api.StackRequest, send func(*api.StackStatus) error) error {
@@ -60,6 +67,19 @@ func (l *VolumeLeader) Serve(t *testing.T) *VolumeLeader {
 	})
 	l.Host = "unix://" + clitest.ServeLocal(t, l.Mux)
 	return l
+}
+
+func (l *VolumeLeader) nodes(_ context.Context, req *api.NodesRequest) (*api.NodeList, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	list := &api.NodeList{}
+	for _, name := range []string{"n1", "n2", "n3"} {
+		if len(req.Nodes) == 0 || slices.Contains(req.Nodes, name) {
+			node := api.Node{ID: api.NodeID("id-" + name), Hostname: name, State: api.NodeReady, Availability: l.availability[name]}
+			list.Nodes = append(list.Nodes, api.NodeEntry{Node: node})
+		}
+	}
+	return list, nil
 }
 
 // start takes the copies along that have the same service and node as the named one. Its own choice is n2.
@@ -160,21 +180,7 @@ func DrainLeader(t *testing.T, refuse string) *VolumeLeader {
 		CopyOn("n1", "older", api.CopyOld),
 		CopyOn("n1", "unused", api.CopyCurrent),
 	}}).Serve(t)
-	availability := map[string]api.Availability{"n1": api.AvailabilityActive, "n2": api.AvailabilityActive, "n3": api.AvailabilityActive}
-	rpc.Serve(l.Mux, api.CallNodes, func(_ context.Context, req *api.NodesRequest) (*api.NodeList, error) {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		list := &api.NodeList{}
-		for _, name := range []string{"n1", "n2", "n3"} {
-			if len(req.Nodes) == 0 || slices.Contains(req.Nodes, name) {
-				list.Nodes = append(list.Nodes, api.NodeEntry{Node: api.Node{ID: api.NodeID("id-" + name), Hostname: name, Availability: availability[name]}})
-			}
-		}
-		return list, nil
-	})
-	rpc.Serve(l.Mux, api.CallServices, func(context.Context, *api.ServicesRequest) (*api.ServiceList, error) {
-		return &api.ServiceList{Services: []api.ServiceEntry{{Service: api.Service{Spec: api.ServiceSpec{Name: "agent", Mode: api.ModeGlobal}}}}}, nil
-	})
+	rpc.Serve(l.Mux, api.CallAddresses, func(context.Context, *api.Empty) (*api.AddressList, error) { return &api.AddressList{}, nil })
 	rpc.Serve(l.Mux, api.CallPlan, func(context.Context, *api.PlanRequest) (*api.Plan, error) {
 		return &api.Plan{Consequences: api.Consequences{
 			Waiting:  []api.WaitingTask{{Service: "db", Task: "db.1", Volume: "db_data", Node: "n1"}},
@@ -185,9 +191,8 @@ func DrainLeader(t *testing.T, refuse string) *VolumeLeader {
 		l.Note("%s %s", req.Availability, req.Node)
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		availability[req.Node] = req.Availability
+		l.availability[req.Node] = req.Availability
 		return &api.UpdateNodeResponse{}, nil
 	})
-	rpc.Serve(l.Mux, api.CallTasks, func(context.Context, *api.TasksRequest) (*api.TaskList, error) { return &api.TaskList{}, nil })
 	return l
 }

@@ -2,7 +2,6 @@ package converge
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -13,7 +12,6 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
-	"github.com/orch-dev/orch/pkg/rpc"
 )
 
 // doubts are what orch knows against "everything runs" and "answers on every node".
@@ -56,7 +54,7 @@ func (w *stackWatch) askCluster(cmd *cobra.Command, c *cli.Daemon) (*overview.Cl
 	}
 	cluster := &overview.Cluster{}
 	services, err := cli.Call(cmd, c, api.CallServices, req)
-	if err != nil && !errors.Is(err, rpc.ErrUnknownProcedure) {
+	if err != nil {
 		return cluster, err
 	}
 	cluster.Services, cluster.Found = services.Services, services.Problems
@@ -68,7 +66,7 @@ func (w *stackWatch) askCluster(cmd *cobra.Command, c *cli.Daemon) (*overview.Cl
 	for _, name := range w.last.Down {
 		cluster.Nodes = append(cluster.Nodes, api.NodeEntry{Node: api.Node{Hostname: name, State: api.NodeDown}})
 	}
-	if api.CodeOf(err) == api.CodeDenied || errors.Is(err, rpc.ErrUnknownProcedure) { // a deployer may not list nodes
+	if api.CodeOf(err) == api.CodeDenied { // a deployer may not list nodes
 		return cluster, nil
 	}
 	return cluster, err

@@ -2,7 +2,6 @@
 package doctorcmd
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -117,9 +116,6 @@ func askProblems(cmd *cobra.Command, c *cli.Daemon, s *cli.Scope, asked *api.Ans
 		return nil, err
 	}
 	cluster, err := top.Snapshot(cmd.Context(), client)
-	if errors.Is(err, rpc.ErrUnknownProcedure) { // orch top does not work with this manager either
-		return nil, nil
-	}
 	if err != nil { // the nodes' findings may have the cause
 		return []overview.Problem{{
 			Kind: api.KindCluster, Name: "cluster", State: "state unknown", Why: overview.OneLine(err.Error()), Cause: overview.CauseQuorum,

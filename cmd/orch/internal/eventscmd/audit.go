@@ -40,7 +40,7 @@ type trailReader struct {
 func (t *trailReader) follow(req *api.EventsRequest, message *api.Events, errOut io.Writer) {
 	if message.Audited.IsZero() {
 		if t.scope == api.AuditAll && !t.warned {
-			fmt.Fprintln(errOut, "orch: the audit trail is not shown: only admins may read it, and an older leader has none")
+			fmt.Fprintln(errOut, "orch: the audit trail is not shown: only admins may read it")
 			t.warned = true
 		}
 		return

@@ -18,6 +18,9 @@ func TestDemoteItself(t *testing.T) {
 	rpc.Serve(mux, api.CallUpdateNode, func(context.Context, *api.UpdateNodeRequest) (*api.UpdateNodeResponse, error) {
 		return &api.UpdateNodeResponse{}, nil
 	})
+	rpc.Serve(mux, api.CallLeader, func(context.Context, *api.Empty) (*api.ClusterProtocol, error) {
+		return &api.ClusterProtocol{Lowest: api.ThisProtocol}, nil
+	})
 	rpc.Serve(mux, api.CallNodes, func(context.Context, *api.NodesRequest) (*api.NodeList, error) {
 		return nil, api.Errorf(api.CodeDenied, "node n1 is not a manager any more")
 	})

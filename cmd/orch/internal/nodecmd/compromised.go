@@ -13,7 +13,6 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/rpc"
 )
 
 // breakInPatience limits the wait for the replacements. The cluster continues them without the command.
@@ -97,26 +96,15 @@ func endBreakIn(cmd *cobra.Command, c *cli.Daemon, req *api.BreakInRequest) erro
 	return breakInResult(progress)
 }
 
-// explainNoPlan adds the steps for managers that cannot take the command.
+// explainNoPlan adds the steps for managers without a quorum.
 func explainNoPlan(err error, nodes []string) error {
-	list := strings.Join(nodes, " ")
-	switch {
-	case isFromOlderManager(err):
-		return fmt.Errorf("the managers run a version of orch without --compromised: run `orch node rm --force --await-volumes %s` now, "+
-			"upgrade the managers, and then repeat this command with --was-manager or --was-manager=false", list)
-	case api.CodeOf(err) == api.CodeUnavailable:
+	if api.CodeOf(err) == api.CodeUnavailable {
 		return fmt.Errorf("%w\nIf the managers have no quorum without %s:\n"+
 			"  1. Keep %[2]s off the network.\n"+
 			"  2. Run `orch cluster recover --await-volumes` on a manager that is left.\n"+
-			"  3. Run `orch node rm --compromised %[2]s` there", err, list)
+			"  3. Run `orch node rm --compromised %[2]s` there", err, strings.Join(nodes, " "))
 	}
 	return err
-}
-
-// isFromOlderManager reports whether a manager does not know api.CallBreakIn. Its API port refuses a user's unknown
-// call with these words, which today's managers never say about this procedure.
-func isFromOlderManager(err error) bool {
-	return errors.Is(err, rpc.ErrUnknownProcedure) || strings.Contains(err.Error(), "users may not call "+api.CallBreakIn.Path)
 }
 
 // followBreakIn waits for the replacements, and keeps progress up to date.

@@ -20,7 +20,6 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/volumecmd"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
-	"github.com/orch-dev/orch/pkg/rpc"
 )
 
 func newDrainCommand(c *cli.Daemon) *cobra.Command {
@@ -83,7 +82,7 @@ func (d *drain) run(cmd *cobra.Command, c *cli.Daemon, change api.UpdateNodeRequ
 		return plans.Show(cmd, c, &d.plan, all, suggest)
 	}
 	plan, err := cli.Call(cmd, c, api.CallPlan, all)
-	if err != nil && !errors.Is(err, rpc.ErrUnknownProcedure) { // a cluster is also drained for its upgrade
+	if err != nil {
 		return err
 	}
 	suggest(plan)
@@ -258,9 +257,6 @@ const handoverLimit = 30 * time.Second
 func awaitAddresses(cmd *cobra.Command, c *cli.Daemon) error {
 	_, err := retry.Follower{Every: 100 * time.Millisecond, Deadline: time.Now().Add(handoverLimit)}.Run(cmd.Context(), func() (bool, error) {
 		list, err := cli.Call(cmd, c, api.CallAddresses, &api.Empty{})
-		if errors.Is(err, rpc.ErrUnknownProcedure) {
-			return true, nil
-		}
 		if err != nil || len(list.Addresses) == 0 {
 			return true, err
 		}

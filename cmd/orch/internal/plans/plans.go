@@ -2,7 +2,6 @@
 package plans
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -15,15 +14,11 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/overview"
-	"github.com/orch-dev/orch/pkg/rpc"
 )
 
 // Show asks the leader for the plan of a request, and shows it. amend adds what only the command knows.
 func Show(cmd *cobra.Command, c *cli.Daemon, p *cli.Plan, req *api.PlanRequest, amend ...func(*api.Plan)) error {
 	plan, err := cli.Call(cmd, c, api.CallPlan, req)
-	if errors.Is(err, rpc.ErrUnknownProcedure) {
-		return errors.New("nothing was changed: the leader runs an older version of orch, without --plan; upgrade all managers")
-	}
 	if err != nil {
 		return err
 	}

@@ -43,7 +43,6 @@ func newSite() *site {
 	s := &site{snap: store.New().Snapshot()}
 	for _, name := range []string{"n1", "n2", "n3"} {
 		n := &api.Node{ID: api.NodeID(name), Hostname: name, Role: api.RoleManager, State: api.NodeReady, Availability: api.AvailabilityActive}
-		n.Info = n.Info.WithFeatures()
 		s.snap = store.After(s.snap, []api.Change{{Node: n}})
 		s.machines = append(s.machines, &fakeMachine{facts: facts{Node: n.ID, Boot: "boot"}, site: s, bootTime: 2 * time.Minute, afterReboot: func() {}})
 	}

@@ -21,7 +21,7 @@ import (
 const glanceTimeout = 3 * time.Second
 
 // Glance returns the risks of a stack, or of the cluster if stack is "". A risk is no failure, so neither is the lack of
-// a forecast: the report is empty if the daemon is a worker, is older, or is slow.
+// a forecast: the report is empty if the daemon is a worker, or is slow.
 func Glance(ctx context.Context, c *cli.Daemon, stack string) *api.RiskReport {
 	client, err := c.Client()
 	if err != nil {

@@ -1,7 +1,6 @@
 package servicecmd
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 
@@ -32,9 +31,6 @@ have the update order start-first, and no writable mount.`,
 			res, err := cli.Call(cmd, c, api.CallRebalance, &api.RebalanceRequest{Plan: plan.Only, Singles: singles})
 			if err != nil {
 				return err
-			}
-			if singles && !res.Singles {
-				return errors.New("the leader runs an older version of orch, and has ignored --singles: upgrade all managers")
 			}
 			out := cmd.OutOrStdout()
 			if plan.Only {

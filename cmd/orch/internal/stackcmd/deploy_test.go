@@ -73,21 +73,8 @@ func TestLapsesComeLast(t *testing.T) {
 	}
 }
 
-func TestStrictIsNeverIgnored(t *testing.T) {
-	f := cmdtest.NewFakeCluster(t)
-	_, stderr, status := orch.Run(t, t.Context(), "deploy", "-d", "--strict", "shop")
-	if status != 1 || f.Writes.Load() != 0 || !strings.Contains(stderr, "`--strict` needs orch 0.6: upgrade n1 first") {
-		t.Errorf("with an older manager: exit status %d, %d writes:\n%s", status, f.Writes.Load(), stderr)
-	}
-	f.Upgrade() // but the answer is that of an older leader
-	if _, stderr, status = orch.Run(t, t.Context(), "deploy", "-d", "--strict", "shop"); status != 1 || !strings.Contains(stderr, "ignored --strict") {
-		t.Errorf("after a change of leader: exit status %d:\n%s", status, stderr)
-	}
-}
-
 func TestStrictRefusesBeforeTheBuild(t *testing.T) {
 	f := cmdtest.NewFakeCluster(t)
-	f.Upgrade()
 	f.Write(t, "Dockerfile", "FROM scratch")
 	f.Write(t, "compose.yaml", "services: {web: {build: .}}")
 	f.Answers.Store(api.CallPlan.Path, api.Errorf(api.CodeConflict, "the backups would end"))

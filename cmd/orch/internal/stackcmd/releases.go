@@ -1,7 +1,6 @@
 package stackcmd
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -18,19 +17,10 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
 	"github.com/orch-dev/orch/cmd/orch/internal/templates"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/rpc"
 )
 
 func messageFlag(cmd *cobra.Command, message *string) {
 	cmd.Flags().StringVarP(message, "message", "m", "", "describe the release in the stack's history")
-}
-
-// withoutHistory explains the error of a leader that does not know releases.
-func withoutHistory(err error) error {
-	if errors.Is(err, rpc.ErrUnknownProcedure) {
-		return errors.New("the leader runs an older version of orch, without the history of stacks: upgrade all managers")
-	}
-	return err
 }
 
 func newHistoryCommand(c *cli.Daemon) *cobra.Command {
@@ -40,7 +30,7 @@ func newHistoryCommand(c *cli.Daemon) *cobra.Command {
 			if err == nil && len(res.Releases) == 0 {
 				fmt.Fprintf(cmd.ErrOrStderr(), "orch: the history of stack %s begins with its next change\n", args[0])
 			}
-			return res.Releases, withoutHistory(err)
+			return res.Releases, err
 		})
 	cmd.Long = fmt.Sprintf(`List the last %d releases of a stack, the newest last. A release is a deploy, or an update,
 rollback or removal of a service. IMAGES has the images of the changed services; --format json has
@@ -123,7 +113,7 @@ file with the stack, use orch deploy --plan.`,
 			diff, err := cli.Call(cmd, c, api.CallDiffReleases, &api.ReleaseDiffRequest{Stack: args[0], From: numbers[0], To: numbers[1]})
 			switch out := cmd.OutOrStdout(); {
 			case err != nil:
-				return withoutHistory(err)
+				return err
 			case format == "json":
 				return templates.PrintJSON(out, diff)
 			case len(diff.Services)+len(diff.Objects) == 0:
@@ -162,14 +152,14 @@ added since are removed. Routes keep today's protection, and the data in volumes
 			if plan.Only {
 				planned, err := cli.Call(cmd, c, api.CallPlanRollBack, req)
 				if err != nil {
-					return withoutHistory(err)
+					return err
 				}
 				plans.Report(cmd, &plan, planned)
 				return nil
 			}
 			res, err := cli.Call(cmd, c, api.CallRollBackStack, req)
 			if err != nil {
-				return withoutHistory(err)
+				return err
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "%s: returning to release %d\n", req.Stack, res.RollbackTo)
 			defer cli.PrintWarnings(cmd, res.Lapses)

@@ -44,8 +44,7 @@ the stack's name with --stack or as STACK_SERVICE; otherwise orch finds it as or
 					return err
 				}
 			}
-			service, err := file.apply(cmd, c, run, args[0])
-			if err != nil {
+			if err := file.apply(cmd, c, run, args[0]); err != nil {
 				return err
 			}
 			here := terminal.Is(cmd.InOrStdin()) && terminal.Is(cmd.OutOrStdout())
@@ -53,7 +52,7 @@ the stack's name with --stack or as STACK_SERVICE; otherwise orch finds it as or
 			if run.TTY {
 				run.Size = attach.SizeOf(cmd.OutOrStdout())
 			}
-			return attach.Run(cmd, c, &api.AttachRequest{Task: service, Run: run}, run.Stdin, run.TTY)
+			return attach.Run(cmd, c, &api.AttachRequest{Task: args[0], Run: run}, run.Stdin, run.TTY)
 		},
 	}
 	f := cmd.Flags()
@@ -85,29 +84,32 @@ func (f *runFile) define(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.stack, "stack", "", "`name` of the compose file's stack")
 }
 
-// apply adds the compose file's service to a run, and builds its image. It returns the name for the request.
-func (f *runFile) apply(cmd *cobra.Command, c *cli.Daemon, run *api.Run, service string) (string, error) {
+// apply adds the compose file's service to a run, and builds its image.
+func (f *runFile) apply(cmd *cobra.Command, c *cli.Daemon, run *api.Run, service string) error {
 	if !f.files.Given() {
 		for _, flag := range []string{"stack", "no-build", "build-on", "resolve-image", "with-registry-auth"} {
 			if cmd.Flags().Changed(flag) {
-				return "", fmt.Errorf("--%s applies to a compose file: name one with -c", flag)
+				return fmt.Errorf("--%s applies to a compose file: name one with -c", flag)
 			}
 		}
-		return service, nil
+		return nil
 	}
 	f.files.Deployed = func() ([]api.Service, error) { return cli.DeployedServices(cmd, c) }
 	f.files.Remote, _ = c.Remote() // the first call repeats the error
 	req, builds, err := f.files.LoadService(cmd, f.stack, service)
 	if err != nil {
-		return "", err
+		return err
 	}
 	if builds, err = f.images.Prepare(cmd, req, builds); err != nil {
-		return "", err
+		return err
+	}
+	if err := cli.CheckCluster(cmd.Context(), c, req); err != nil {
+		return err
 	}
 	defer cmd.SetOut(cmd.OutOrStdout())
 	cmd.SetOut(cmd.ErrOrStderr()) // standard output is the command's
 	run.File = req
-	return api.RunFromFile, building.All(cmd, c, req, builds, f.images.BuildOn)
+	return building.All(cmd, c, req, builds, f.images.BuildOn)
 }
 
 // entrypointWords splits the value of --entrypoint as docker compose does. One empty word means no entrypoint.

@@ -110,7 +110,6 @@ restore_package() {
 # the package had another program than the daemon.
 back() {
 	restore_files
-	ip link del orch-merge 2>/dev/null # version 0.3 does not expect merged packets; a later one restores the device
 	if why=$(restore_package && restore_files 2>&1 && await_well); then
 		finish "put back" "$1"
 	else

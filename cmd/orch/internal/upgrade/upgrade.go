@@ -1,5 +1,5 @@
 // Package upgrade installs another version of orch on a cluster's nodes, one at a time. It uses only procedures that
-// version 0.2 has.
+// the release before this one has.
 //
 // A run stores nothing on the user's machine. The nodes' versions and the files in workDir tell the next run where to
 // go on.

@@ -23,7 +23,7 @@ import (
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
-const oldVersion, newVersion = "da97939", "0.3+abc1234"
+const oldVersion, newVersion = "0.6.0+f3650d3", "0.7.0+abc1234"
 
 // site is a cluster with autolock: the leader a, the manager b and the worker c. Each node has one task.
 type site struct {
@@ -52,7 +52,7 @@ func newSite(t *testing.T) *site {
 	s := &site{lease: 4 * time.Second, tasks: map[api.NodeID]api.TaskState{}, staged: map[api.NodeID]time.Duration{}, faults: map[api.NodeID]func() (Result, error){}}
 	for i, name := range []string{"a", "b", "c"} {
 		n := api.Node{ID: api.NodeID(name), Hostname: name, Role: api.RoleManager, State: api.NodeReady, Addr: netip.AddrFrom4([4]byte{192, 0, 2, byte(i + 1)}),
-			Info: api.NodeInfo{OrchVersion: oldVersion, EngineVersion: "28"}}
+			Info: api.NodeInfo{OrchVersion: oldVersion, EngineVersion: "28"}.WithProtocol()}
 		s.nodes, s.tasks[n.ID] = append(s.nodes, api.NodeEntry{Node: n, Leader: i == 0, Voter: i < 2}), api.TaskRunning
 	}
 	s.nodes[2].Role = api.RoleWorker
@@ -162,15 +162,15 @@ func TestUpgrade(t *testing.T) {
 		"a daemon does not start": {"b", func(s *site) (Result, error) {
 			s.nodes[1].Info.OrchVersion = oldVersion
 			return Result{Restored, "no start"}, nil
-		}, "the upgrade has stopped: node b was not well with 0.3+abc1234, and was put back to da97939:\n    no start",
+		}, "the upgrade has stopped: node b was not well with 0.7.0+abc1234, and was put back to 0.6.0+f3650d3:\n    no start",
 			[]string{long, c, b, short, long, b, a, short}},
 		"a task fails": {"c", func(s *site) (Result, error) {
 			s.tasks["c"] = api.TaskFailed
 			return Result{Outcome: Upgraded}, nil
-		}, "the upgrade has stopped: node c was not well with 0.3+abc1234, and was put back to da97939:\n    task web.1 is failed",
+		}, "the upgrade has stopped: node c was not well with 0.7.0+abc1234, and was put back to 0.6.0+f3650d3:\n    task web.1 is failed",
 			[]string{long, c, "back c", short, long, c, b, a, short}},
 		"the connection to the last node breaks": {"a", func(*site) (Result, error) { return Result{}, remote.ErrBroken },
-			"the connection broke\nnode a finishes its step by itself, and returns to da97939 if its daemon does not work\n" +
+			"the connection broke\nnode a finishes its step by itself, and returns to 0.6.0+f3650d3 if its daemon does not work\n" +
 				"run `orch cluster upgrade` again to go on; until then the cluster's lease stays at 2m0s",
 			[]string{long, c, b, a, short}},
 	} {
@@ -230,5 +230,14 @@ func TestMachineThatClaimsToBeAManagerGetsNoUnlockKey(t *testing.T) {
 	s.impostor = "b"
 	if err := s.upgrade(t, newVersion, "b", "c"); !strings.Contains(err, "cannot show that it is the manager b") || len(s.log) > 0 {
 		t.Errorf("the error is %s, and the actions are %q", err, s.log)
+	}
+}
+
+func TestClusterThatIsTooOld(t *testing.T) {
+	s := newSite(t)
+	s.nodes[2].Info = api.NodeInfo{OrchVersion: "0.5+97ace29", EngineVersion: "28"}
+	const want = "node c runs a version of orch older than 0.6.0, which does not work with 0.7: upgrade the cluster to 0.6.0 first"
+	if got := s.upgrade(t, newVersion, "b", "c"); !strings.HasPrefix(got, want) || len(s.staged)+len(s.log) > 0 {
+		t.Errorf("got %q, staged %v, actions %q", got, s.staged, s.log)
 	}
 }

@@ -101,7 +101,7 @@ func (f *accessFlags) write(cmd *cobra.Command, c *cli.Daemon, req *api.AddUserR
 		return fmt.Errorf("%s exists: remove it, or give another file with --output", file)
 	}
 	if req.Role = api.UserRole(f.role); len(f.stacks)+len(f.grants) > 0 {
-		if req.Role != api.UserDeployer { // an older leader would ignore the limits
+		if req.Role != api.UserDeployer {
 			return errors.New("only a deployer has stacks and grants: give --role deployer")
 		}
 		req.Scope = new(scopeOf(f.stacks, f.grants))

@@ -166,7 +166,7 @@ func contentOf(b *api.VolumeBackup) string {
 	return string(b.Dump) + " dump"
 }
 
-// keptOf says how long a backup is kept, or why it never expires. An older leader does not say how long.
+// keptOf says how long a backup is kept, or why it never expires.
 func keptOf(b *api.VolumeBackup) string {
 	switch {
 	case b.Discarded:

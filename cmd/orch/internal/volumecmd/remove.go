@@ -56,8 +56,7 @@ a service uses. The volume's backups stay, unless you give --backups. It asks fi
 	return cmd
 }
 
-// describeRemoval says what a request would delete. It only reads, because an older leader would ignore a wish for a
-// plan, and delete.
+// describeRemoval says what a request would delete. It only reads.
 func describeRemoval(cmd *cobra.Command, c *cli.Daemon, plan *cli.Plan, req *api.RemoveVolumeRequest) (string, error) {
 	if req.Backups && req.Node != "" {
 		return "", errors.New("backups belong to the volume, not to a node's copy: give --backups or --node")

@@ -7,8 +7,8 @@ import (
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
-// A backup, a restore, a load and a copy are orders if their call has an ID: see rpc.WithCallID. Leaders of version
-// 0.3 send no ID, and nodes of that version ignore it. The work then ends with its call.
+// A backup, a restore, a load and a copy are orders if their call has an ID: see rpc.WithCallID. Without an ID,
+// the work ends with its call.
 
 // The procedures for orders. They have no row in pkg/api, so only managers may call them.
 var (

@@ -32,7 +32,7 @@ type objects struct {
 func newObjects(t *testing.T) *objects {
 	o := &objects{Store: store.New(), t: t}
 	o.put(api.Change{Cluster: &api.Cluster{ID: "c1", Pool: "10.128.0.0/10"}}, api.Change{Node: &api.Node{
-		ID: "n1", State: api.NodeReady, Hostname: "one", Role: api.RoleManager, Info: api.NodeInfo{}.WithFeatures(),
+		ID: "n1", State: api.NodeReady, Hostname: "one", Role: api.RoleManager,
 	}})
 	return o
 }

@@ -57,7 +57,7 @@ func TestSecondWriter(t *testing.T) {
 
 func TestDatabaseOnAShare(t *testing.T) {
 	s := newServices(t)
-	s.put(api.Change{Node: &api.Node{ID: "n2", Hostname: "two", Role: api.RoleWorker, Info: api.NodeInfo{}.WithFeatures()}})
+	s.put(api.Change{Node: &api.Node{ID: "n2", Hostname: "two", Role: api.RoleWorker}})
 	expect(t, "refusal", s.create(`{'Name': 'web', 'TaskTemplate': {'ContainerSpec': {'Image': 'mysql', 'Mounts': [{'Type': 'volume', 'Source': 'data',
 		'Target': '/var/lib/mysql', 'VolumeOptions': {'DriverConfig': {'Options': {'type': 'nfs', 'device': ':/db'}}}}]}}}`), "")
 	expect(t, "singleton", s.web().Spec.Task.Singleton, true)
@@ -79,7 +79,7 @@ func TestDatabaseOnAShare(t *testing.T) {
 // As in Swarm, a database in a node's path may start on any node. That ends when orch replaces its tasks.
 func TestDatabaseInAPathHasNoHome(t *testing.T) {
 	s := newServices(t)
-	s.put(api.Change{Node: &api.Node{ID: "n2", Hostname: "two", Role: api.RoleWorker, Info: api.NodeInfo{}.WithFeatures()}})
+	s.put(api.Change{Node: &api.Node{ID: "n2", Hostname: "two", Role: api.RoleWorker}})
 	expect(t, "refusal", s.create(`{'Name': 'web', 'TaskTemplate': {'ContainerSpec': {'Image': 'mysql', 'Mounts': [{'Type': 'bind', 'Source': '/srv/db',
 		'Target': '/var/lib/mysql'}]}}}`), "")
 	hasHome := func() bool {

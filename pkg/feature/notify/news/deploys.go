@@ -106,9 +106,6 @@ func (p *planner) planDeploys(services []api.ServiceEntry, known map[api.Service
 			p.told.Deploys[s.ID] = was
 		}
 		now := deployOf(&s.Service)
-		if s.Spec.Job != nil && was.Changed == s.UpdatedAt.UnixNano() {
-			now = was // as version 0.4 has stored it
-		}
 		if clustersOwn(&s.Service) || isKnown && was == now || overtaken && was.Version > now.Version {
 			continue
 		}

@@ -20,6 +20,9 @@ type Input struct {
 	Now       time.Time
 }
 
+// ToldRecords has what each target knows, by the target's name.
+var ToldRecords = api.RecordKind[Told]{Name: "notification memory"}
+
 // Told is what a target knows. It is replicated, so that a new leader repeats nothing.
 type Told struct {
 	// Problems has the objects that were reported as broken, by KIND/NAME.
@@ -74,7 +77,6 @@ func Plan(in Input, told Told, watch Watch) ([]Message, Told, Watch) {
 	// A failing target could only hear of its own failure after the end.
 	p.Problems = slices.DeleteFunc(slices.Clone(in.Problems), func(o overview.Problem) bool { return o.Kind == api.KindNotify && o.Name == in.Target })
 
-	p.adopt(told.Problems)
 	maps.Copy(p.told.Deploys, told.Deploys)
 	for _, services := range in.Overtaken {
 		p.planDeploys(services, p.told.Deploys, true)

@@ -182,21 +182,6 @@ func TestProblems(t *testing.T) {
 			}
 			l.want("30 broken job", "70 broken job")
 		},
-		"an upgrade repeats nothing, and hides nothing": func(l *leader) {
-			const failed = "volume `orch volume backup data`"
-			l.told.Problems = map[string]Reported{ // as version 0.3 has stored them
-				"volume/data": {Kind: api.KindVolume, Name: "data", Faults: []string{failed}, Since: t0},
-				"service/web": {Kind: api.KindService, Name: "web", Faults: []string{"service"}, Since: t0},
-				"node/n1":     {Kind: api.KindNode, Name: "n1", Faults: []string{"disk"}, Since: t0},
-			}
-			l.see(100, down("n1", "down"), volume(api.ProblemBackupFailed, "the backup failed", "`other advice`"), web)
-			if faults := l.told.Problems["volume/data"].Faults; faults[0] != failed {
-				l.t.Errorf("a leader of version 0.3 would repeat the problem: %q", faults)
-			}
-			l.see(100, down("n1", "down"), volume(api.ProblemVolumeLost, "its node is lost", ""), web)
-			l.see(100)
-			l.want("30 broken n1", "130 broken data", "260 mended n1 web data")
-		},
 		"another code is news": func(l *leader) {
 			l.see(100, volume(api.ProblemBackupFailed, "the backup failed", "`orch volume backup data`"))
 			l.see(100, volume(api.ProblemVolumeLost, "its node is lost", "`orch volume restore data`"))
@@ -381,7 +366,7 @@ func TestDeploys(t *testing.T) {
 		"to pause a job is no deploy": func(l *leader) {
 			job := service("report", 1, "", true)
 			job.Spec.Mode, job.Spec.Job, job.UpdatedAt = api.ModeReplicatedJob, &api.JobSpec{}, t0
-			l.told.Deploys = map[api.ServiceID]Deploy{job.ID: {Changed: t0.UnixNano()}} // by version 0.4
+			l.told.Deploys = map[api.ServiceID]Deploy{job.ID: {Version: 1}}
 			l.has(job).see(5)
 			job.SpecVersion, job.UpdatedAt = 2, t0.Add(time.Second)
 			l.has(job).see(5)

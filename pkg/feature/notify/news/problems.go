@@ -31,10 +31,8 @@ const (
 	maxFaults = 8
 )
 
-// coded begins the faults of this version. Those of version 0.3 are the cause, followed by the commands of the advice.
+// coded begins each stored fault.
 const coded = "code "
-
-func isCoded(fault string) bool { return strings.HasPrefix(fault, coded) }
 
 // faultOf identifies a problem of an object by its code. So a volume whose backups fail is reported again when its
 // node is lost, and not when the words change.
@@ -48,26 +46,11 @@ func faultOf(p overview.Problem) string {
 	return coded + string(p.Code)
 }
 
-// lastCode returns the code of the last fault, or "" if version 0.3 has reported that fault.
+// lastCode returns the code of the last fault.
 func (r Reported) lastCode() api.ProblemCode {
 	fault := r.Faults[len(r.Faults)-1]
-	if !isCoded(fault) {
-		return ""
-	}
 	code, _, _ := strings.Cut(strings.TrimPrefix(fault, coded), " ")
 	return api.ProblemCode(code)
-}
-
-// adopt records that the target knows the problems whose causes version 0.3 has reported. The old faults stay, so that
-// a leader of that version does not repeat them either.
-func (p *planner) adopt(told map[string]Reported) {
-	for _, o := range p.Problems {
-		faults := told[objectOf(o)].Faults
-		sameCause := func(fault string) bool { return strings.HasPrefix(fault+" ", string(o.Cause)+" ") }
-		if !slices.ContainsFunc(faults, isCoded) && slices.ContainsFunc(faults, sameCause) {
-			p.report(o)
-		}
-	}
 }
 
 func objectOf(p overview.Problem) string { return string(p.Kind) + "/" + p.Name }
@@ -187,10 +170,10 @@ func (p *planner) planMended() {
 func (p *planner) withoutEnded(object string, r Reported, broken map[string]bool) Reported {
 	left := slices.DeleteFunc(slices.Clone(r.Faults), func(fault string) bool {
 		key := faultKey(object, fault)
-		return isCoded(fault) && p.observe(key, broken[key]).Gone >= r.calm(p.Settings.After)
+		return p.observe(key, broken[key]).Gone >= r.calm(p.Settings.After)
 	})
-	if len(left) < len(r.Faults) && slices.ContainsFunc(left, isCoded) {
-		r.Faults = slices.DeleteFunc(left, func(fault string) bool { return !isCoded(fault) })
+	if len(left) < len(r.Faults) && len(left) > 0 {
+		r.Faults = left
 		r.Relapses++
 	}
 	return r

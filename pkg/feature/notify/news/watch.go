@@ -35,7 +35,7 @@ func (s *Saved) Outdates(earlier *Saved) bool {
 
 // Resume returns the timers as if a leader had watched until now, and nothing had changed. s may be nil.
 func (s *Saved) Resume(now time.Time, patience time.Duration) Watch {
-	// No timer waits so long. An older version of orch has led meanwhile, or the state is from a backup.
+	// No timer waits so long. The state is from a backup.
 	if s == nil || now.Sub(s.At) > 2*max(patience, maxCalm) {
 		return Watch{}
 	}

@@ -104,14 +104,14 @@ func (c *cluster) addNodes(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	changes := []api.Change{{Cluster: &api.Cluster{ID: id, Pool: api.DefaultPool, LeaseTimeout: lease, FounderFormat: api.NewestFormat, Authority: stored}}}
+	changes := []api.Change{{Cluster: &api.Cluster{ID: id, Pool: api.DefaultPool, LeaseTimeout: lease, Authority: stored}}}
 	for i := range c.Nodes {
 		n := &api.Node{
 			ID: api.NodeID(newID()), Hostname: fmt.Sprint("n", i), Role: api.RoleWorker, Availability: api.AvailabilityActive, State: api.NodeReady,
 			Addr: netip.AddrFrom4([4]byte{172, 16, byte(i / 250), byte(1 + i%250)}), APIPort: firstPort, GossipPort: 7946,
 			Info: api.NodeInfo{
 				OS: "linux", Arch: "amd64", CPUs: 8, MemoryBytes: 32 << 30, EngineVersion: "28", OrchVersion: "1", LogDrivers: []string{"local"},
-			}.WithFeatures(),
+			}.WithProtocol(),
 		}
 		n.Info.Encryption = &api.Encryption{}
 		if i < managers {

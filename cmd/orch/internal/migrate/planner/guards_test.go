@@ -58,7 +58,6 @@ func TestMoveKeepsAPortGuarded(t *testing.T) {
 			port := PublishedPorts(w.State, Group{Stacks: []string{"shop"}})[0]
 			w.Firewalls = map[string]api.Answer[api.Bypassed]{}
 			for i, rules := range tt.nodes {
-				w.Orch.Nodes[i].Info = w.Orch.Nodes[i].Info.WithFeatures()
 				w.Firewalls[w.Orch.Nodes[i].Hostname] = api.Answer[api.Bypassed]{Answer: rules(port)}
 			}
 			move := w.plan(t, "shop")
@@ -77,19 +76,5 @@ func TestMoveKeepsAPortGuarded(t *testing.T) {
 				t.Errorf("the port counts as open: %v", isOpen)
 			}
 		})
-	}
-}
-
-// Version 0.5 reports ufw's default like a rule that admits nobody. An allow would close a port that Swarm serves to all.
-func TestMoveTakesNoAllowFromAnOlderNode(t *testing.T) {
-	w := newWorld()
-	w.service("shop_web", "s2").EndpointSpec = &swarm.EndpointSpec{Ports: []swarm.PortConfig{{PublishedPort: 3000, TargetPort: 3000}}}
-	port := PublishedPorts(w.State, Group{Stacks: []string{"shop"}})[0]
-	w.Firewalls = map[string]api.Answer[api.Bypassed]{}
-	for _, n := range w.Orch.Nodes {
-		w.Firewalls[n.Hostname] = api.Answer[api.Bypassed]{Answer: admits("")(port)}
-	}
-	if move := w.plan(t, "shop"); !strings.Contains(strings.Join(move.Refusals, "\n"), "upgrade n1, n2, n3 first") {
-		t.Errorf("the refusals are %q, and the notes %q", move.Refusals, move.Notes)
 	}
 }
