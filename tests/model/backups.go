@@ -25,18 +25,10 @@ type promise struct {
 	keep    time.Duration // the longest of the volume's policies since then
 	forever string        // why it never expires
 	void    bool          // it was deleted
-	// unrecorded: a manager of version 0.3 has kept the cluster from recording the keep.
-	unrecorded bool
 }
 
-var (
-	keepUnrecorded = limit("keep-unrecorded", backupsStay, "reference/versions.md",
-		"A deploy with a shorter `keep`, also by a deployer, can then expire existing backups")
-	expiryUnjudged = blindSpot("expiry-unchecked", backupsStay,
-		"While a manager has version 0.3, the state records no policies. The model does not judge the expiry of the backups from that time.")
-	keepRewound = limit("longer-keep-lost", backupsStay, "guides/backup.md",
-		"A restored or recovered cluster has the `keep` of its state: deploy a longer one again.")
-)
+var keepRewound = limit("longer-keep-lost", backupsStay, "guides/backup.md",
+	"A restored or recovered cluster has the `keep` of its state: deploy a longer one again.")
 
 func watchBackups(w *world) watcher {
 	w.data.promises.patience = map[string]time.Duration{}
@@ -97,10 +89,10 @@ func (w *world) followPolicy(old, next *volumerecords.Volume) {
 // makePromise sees a new backup. If that lacks rows of the previous one, the volume was restored or has started empty.
 func (w *world) makePromise(b *api.VolumeBackup) {
 	all := &w.data.promises
-	if known := all.find(b.ID); known != nil && !known.void && !known.unrecorded {
+	if known := all.find(b.ID); known != nil && !known.void {
 		return // of a restored state
 	}
-	p := &promise{VolumeBackup: b, listed: time.Now(), unrecorded: !w.state.Cluster.VolumesRecorded}
+	p := &promise{VolumeBackup: b, listed: time.Now()}
 	switch policy := all.policies[b.Volume]; {
 	case b.Imported:
 		p.forever = "it was imported"
@@ -175,11 +167,9 @@ func (w *world) checkDeletion(id, what string) {
 		return
 	}
 	p.void = true
-	why := w.reasonToStay(p)
-	if why == "" || p.unrecorded && w.excuse(expiryUnjudged, p.Volume) {
-		return
+	if why := w.reasonToStay(p); why != "" {
+		w.violate(backupsStay, "%s the backup %.12s of %s, although %s", what, id, p.Volume, why)
 	}
-	w.violate(backupsStay, "%s the backup %.12s of %s, although %s", what, id, p.Volume, why)
 }
 
 // reasonToStay says why a backup must not be deleted now; "": it may be.

@@ -107,7 +107,7 @@ func (d *daemon) askForLater(managers []string) {
 	defer cancel()
 	others := slices.DeleteFunc(slices.Clone(managers), func(addr string) bool { return addr == d.apiAddr() })
 	own, later := d.identity.raft.group.epoch, ""
-	d.outside(func() { later, _ = recovery.FindLater(ctx, d.peers, own, others...) })
+	d.outside(func() { later, _ = recovery.FindLater(own, recovery.AskAt(ctx, d.peers, others...)) })
 	if later != "" && !d.dead() {
 		d.happened("%s was left behind", d.name)
 		d.identity.leftBehindBy = later

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/agent"
@@ -45,8 +44,6 @@ func (d *daemon) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	procedure, known := api.Procedures[r.URL.Path]
 	caller := rpc.CallerOf(r.Context())
 	switch {
-	case d.old && slices.Contains(newerProcedures, r.URL.Path):
-		rpc.NewMux().ServeHTTP(w, r)
 	case known && procedure.By != api.ByNode && member == nil:
 		rpc.WriteError(w, r, unavailable)
 	case known && procedure.By != api.ByNode && g != nil:

@@ -187,8 +187,6 @@ var (
 		"orch knows a new volume from the moment when its node has reported it, usually within a second of the task's start.")
 	newerThanState = limit("newer-than-state", rowsKept, "guides/backup.md",
 		"If no node reports the newer data or a mark of it, the task starts on the old copy or with an empty volume.")
-	unmarkedCopies = limit("unmarked-copies", rowsKept, "reference/versions.md",
-		"Without marks, orch cannot always tell which of several copies is the newest, or to which replica a copy belongs.")
 )
 
 // checkRows compares a task's volume with the rows that its predecessors have acknowledged.
@@ -205,7 +203,6 @@ func (w *world) checkRows(o opened, placed placement) {
 	case o.content.newest.has(l.newest), w.mayLose(o.replica, l):
 	case l.first != "" && l.home != o.content && w.excuse(unreportedStart, o.replica):
 	case l.unknown && !w.nodesTell(o, l, placed) && w.excuse(newerThanState, o.replica):
-	case l.unknown && w.isAmbiguous(o, placed) && w.excuse(unmarkedCopies, o.replica):
 	default:
 		w.violate(rowsKept, "%v finds %v in %s, but %v were acknowledged, and are in %s", o.by, o.content.newest, o.volume, l.newest, w.whereIs(l.home))
 	}

@@ -76,16 +76,3 @@ func (w *world) nodesTell(o opened, l *ledger, placed placement) bool {
 	}
 	return isLater(own)
 }
-
-// isAmbiguous reports whether a volume of version 0.3 had several copies or replicas, and no stamps that tell them apart.
-func (w *world) isAmbiguous(o opened, placed placement) bool {
-	copies := 0
-	for _, n := range placed.state.Nodes {
-		if _, stamped := n.Info.Stamps[o.volume]; n.Info.HasVolume(o.volume) && !stamped {
-			copies++
-		}
-	}
-	hasSiblings := placed.state.Services[o.by.task.ServiceID].Spec.Replicas > 1
-	hasRival := o.content.newest != nil
-	return w.beginsOld() && copies > 0 && (hasSiblings || hasRival)
-}

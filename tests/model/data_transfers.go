@@ -100,12 +100,8 @@ func (w *world) leaveOpen(t *api.Transfer) {
 	}
 }
 
-var (
-	foreignBackupFirst = limit("foreign-backup-first", newestOffered, "reference/versions.md",
-		"If it has imported another cluster's backup, a restore takes that backup for one of this cluster.")
-	undoneRestoreUnknown = limit("undone-restore-unknown", newestOffered, "guides/backup.md",
-		"If you have undone a restore after the time of the state, the restore of a lost volume still skips the backups that the first one had replaced.")
-)
+var undoneRestoreUnknown = limit("undone-restore-unknown", newestOffered, "guides/backup.md",
+	"If you have undone a restore after the time of the state, the restore of a lost volume still skips the backups that the first one had replaced.")
 
 // checkChoice sees a new transfer. Unless a command names a backup or a time, no later backup may have more of the
 // replica's rows than the chosen one. Another cluster's backup counts as older than all own ones.
@@ -127,7 +123,6 @@ func (w *world) checkChoice(t *api.Transfer) {
 		own := l != nil && b.Slot == v.Slots[0] && b.Cluster == w.state.Cluster.ID && l.newest.has(rows)
 		switch {
 		case !own, b.Discarded, chosen.rows.has(rows), !newer && !foreign:
-		case !newer && w.beginsOld() && w.excuse(foreignBackupFirst, v.Name):
 		case namesSkipped && w.wasRewound(l.since.at) && w.excuse(undoneRestoreUnknown, v.Name):
 		default:
 			w.violate(newestOffered, "a restore of %s takes %.12s with %v, although %.12s has %v", v.Name, chosen.ID, chosen.rows, b.ID, rows)

@@ -84,7 +84,7 @@ func (d deed) toCluster() string {
 	if old.Meta == next.Meta {
 		return ""
 	}
-	old.Meta, old.Volumes, old.VolumesRecorded = next.Meta, next.Volumes, next.VolumesRecorded // see toVolumes
+	old.Meta, old.Volumes = next.Meta, next.Volumes // see toVolumes
 	if own := len(old.Departing); len(next.Departing) > own && !slices.ContainsFunc(next.Departing[own:], d.isOthers) {
 		old.Departing = append(slices.Clone(old.Departing), next.Departing[own:]...)
 	}
@@ -191,10 +191,9 @@ func (d deed) toVolumes() string {
 			return fmt.Sprintf("changed the policy of the volume %s of %s from %v to %v", old.Name, old.Owner, old.Policy, next.Policy)
 		}
 		for _, b := range backups[old.Name] {
-			if next.Keep(b) >= old.Keep(b) || !volumerecords.Recorded(d.before) && d.excuse(keepUnrecorded, old.Name) {
-				continue
+			if next.Keep(b) < old.Keep(b) {
+				return fmt.Sprintf("shortened the life of a backup of %s from %v to %v", old.Name, old.Keep(b), next.Keep(b))
 			}
-			return fmt.Sprintf("shortened the life of a backup of %s from %v to %v", old.Name, old.Keep(b), next.Keep(b))
 		}
 	}
 	return ""

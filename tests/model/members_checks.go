@@ -135,6 +135,8 @@ func (w *world) unsettledMembers() string {
 			return m.name + " is not in the cluster"
 		case m.manages() != (n.Role == api.RoleManager) || m.manages() != w.group.stats().Votes(n.ID):
 			return fmt.Sprintf("%v is a %s; it runs a manager: %t; it votes: %t", m, n.Role, m.manages(), w.group.stats().Votes(n.ID))
+		case m.old != (n.Info.Speaks() < api.ThisProtocol):
+			return fmt.Sprintf("the state has the protocol %d for %v; it is of the last release: %t", n.Info.Speaks(), m, m.old)
 		}
 	}
 	switch cluster := w.state.Cluster; {

@@ -95,16 +95,9 @@ func rotateAuthority(s *step) {
 	}
 }
 
-// newerProcedures are those that the last release lacks.
-var newerProcedures = []string{
-	api.CallRestored.Path, api.CallLeader.Path, api.CallExpireBackups.Path, api.CallCancelCall.Path,
-	api.CallRisks.Path, api.CallRiskOverride.Path, api.CallPlanReboots.Path, api.CallReboot.Path, api.ShutdownPath,
-}
-
-// beginsOld reports whether the day's first machines have version 0.3, 12b7936. An old node of the model runs
-// the present code. It only reports the features and lacks the procedures of that release, which tests what the
-// others do about it. tests/released and `make test-upgrades` run the real one.
-func (w *world) beginsOld() bool { return mix(w.dice.seed)%6 == 0 && !w.hasMirrors() }
+// beginsOld reports whether the day's first machines are of the last release. Such a machine runs the present code, and
+// only reports as that release does. No check makes an exception for it. tests/e2e runs the real release.
+func (w *world) beginsOld() bool { return mix(w.dice.seed)%6 == 0 }
 
 func (s *step) upgrade(m *machine) {
 	s.say("%v$ apt install ./orch.deb", m)

@@ -57,7 +57,7 @@ func (p *process) initCluster(ctx context.Context, _ *api.InitRequest) (*api.Ini
 	cluster := &api.Cluster{
 		ID: api.NewID(random), Pool: api.DefaultPool, GossipKey: api.NewGossipKey(random), GossipKeySince: p.now(),
 		LeaseTimeout: api.DefaultLease, CertificateLife: pki.DefaultLife,
-		WorkerToken: api.NewID(random), ManagerToken: api.NewID(random), FounderFormat: api.NewestFormat,
+		WorkerToken: api.NewID(random), ManagerToken: api.NewID(random), VolumesRecorded: true, FounderFormat: api.FounderFormatFor06,
 	}
 	authority, err := pki.NewAuthority(random, cluster.ID, p.now())
 	must(err)
@@ -105,7 +105,7 @@ func (p *process) joinCluster(ctx context.Context, req *api.JoinRequest) (*api.J
 	anonymous := d.transportTo(token.Addr, "").(*transport)
 	anonymous.caller = func() rpc.Caller { return rpc.Caller{} }
 	admitted, err := call(ctx, d.world, rpc.NewClientOver(anonymous), api.CallAdmit,
-		&api.AdmitRequest{Secret: token.Secret, Node: *d.describe(false), Request: d.certificateRequest(), AnyVXLANPort: true})
+		&api.AdmitRequest{Secret: token.Secret, Node: *d.describe(false), Request: d.certificateRequest(), AnyVXLANPort: api.For06})
 	if errors.As(err, new(*api.Error)) {
 		return nil, err
 	}

@@ -9,7 +9,7 @@ import (
 
 // describe returns the group from this manager's view.
 func (n *raftNode) describe() api.Group {
-	group := api.Group{Epoch: n.epoch, Term: n.term, Last: n.index(n.disk.have)}
+	group := api.Group{Epoch: n.epoch, Term: n.term, Last: n.index(n.disk.have), Protocol: api.ThisProtocol}
 	if leader := n.knownLeader(); leader != nil {
 		group.Leader = leader.id
 	}

@@ -50,7 +50,7 @@ func (d *daemon) newShutdown() *reboots.Machine {
 // shutDown is `poweroff`. It returns the containers that still ran when the daemon had ended.
 func (m *machine) shutDown() (left []*container) {
 	m.say("%v$ poweroff", m)
-	if d, began := m.daemon, time.Now(); m.runs() && !m.old {
+	if d, began := m.daemon, time.Now(); m.runs() {
 		m.outside(func() { d.shutdown.ShutDown(d.ctx) })
 		if took := time.Since(began); took > reboots.ShutdownLimit {
 			m.violate(commandsEnd, "the shutdown of %v has taken %v", m, took)

@@ -252,8 +252,6 @@ func (s *step) loseAllManagers(restore func(host *machine) *command) {
 		switch c := restore(host); {
 		case c.succeeded() && (s.state.Cluster.Epoch != s.group.epoch || !slices.Contains(s.voters(), host)):
 			s.violate(doneAsSaid, "%v has restored the cluster, but is not its manager", host)
-		case strings.Contains(c.stderr, "upgrade orch"):
-			s.upgrade(host)
 		case !c.succeeded() && try >= 20:
 			s.violate(settles, "the cluster cannot be restored: %s", c.stderr)
 		}

@@ -21,7 +21,7 @@ import (
 var loseAsForetold = operation{name: "lose a node as foretold", weight: 4, solo: true, run: func(s *step) { s.loseAndCompare(s.victim()) }}
 
 var forecastInFaults = blindSpot("forecast-not-at-rest", forecastsHold,
-	"A forecast is compared only if the cluster is at rest before the loss, with all nodes up and upgraded, and no failing program.")
+	"A forecast is compared only if the cluster is at rest before the loss, with all nodes up, and no failing program.")
 
 // fate is what the loss of a node does to a service that serves.
 type fate string
@@ -68,10 +68,9 @@ func (s *step) loseAndCompare(m *machine) {
 	m.powerOn()
 }
 
-// restsWholly is rests for a cluster of this version, with its mirrors.
+// restsWholly is rests for a cluster with its mirrors.
 func (w *world) restsWholly() bool {
-	hasOldNode := len(w.machinesWhere(func(m *machine) bool { return m.old })) > 0
-	if hasOldNode || !w.rests() || !w.within(restTime, func() bool { return w.unsettledMirrors() == "" }) {
+	if !w.rests() || !w.within(restTime, func() bool { return w.unsettledMirrors() == "" }) {
 		return false
 	}
 	return w.rests() && w.leader() != nil

@@ -12,7 +12,7 @@ import (
 var outlastSilence = operation{name: "outlast the silence of all", solo: true, run: judgeSilence}
 
 var silenceInFaults = blindSpot("silence-not-at-rest", silenceSpares,
-	"A silence of all nodes is judged only in a cluster of at least three nodes that is at rest, with all nodes up and upgraded.")
+	"A silence of all nodes is judged only in a cluster of at least three nodes that is at rest, with all nodes up.")
 
 // silenceAll cuts all machines off from each other. They return one by one, and the leader may change meanwhile.
 // All are back before api.DaemonPatience ends: it does not run while there is no leader.

@@ -15,7 +15,7 @@ var serviceOperations = []operation{
 	{name: "remove a shared object", weight: 1, calls: []string{api.CallRemoveNetwork.Path, api.CallRemoveFile.Path}, run: removeShared},
 	{name: "service create", weight: 2, calls: []string{api.CallSetService.Path}, run: try(createService)},
 	{name: "service update", weight: 3, calls: []string{api.CallSetService.Path}, run: try(updateService)},
-	{name: "service update of an old client", weight: 1, calls: []string{api.CallUpdate.Path}, run: updateAsOldClient},
+	{name: "service update by a Go program", weight: 1, calls: []string{api.CallUpdate.Path}, run: updateFromGo},
 	{name: "service scale", weight: 3, calls: []string{api.CallScale.Path}, run: try(scaleService)},
 	{name: "service rm", weight: 1, calls: []string{api.CallRemoveServices.Path}, run: try(removeService)},
 	{name: "restart", weight: 2, calls: []string{api.CallRestart.Path}, run: try(restartService)},
@@ -91,12 +91,12 @@ func updateService(s *step) order {
 	}, "service update %s %s", flag, name)
 }
 
-// updateAsOldClient makes the call that the command line of version 0.1 makes.
-func updateAsOldClient(s *step) {
+// updateFromGo calls a procedure for users that no command calls.
+func updateFromGo(s *step) {
 	at, name := s.anyDoor(), s.anyService()
-	c := &command{door: at, args: []string{"0.1"}}
+	c := &command{door: at, args: []string{"CallUpdate"}}
 	request := &api.UpdateRequest{Service: name, Image: s.nextImage(name)}
-	s.say("%s$ orch-0.1 service update --detach --image %s %s", at.prompt, request.Image, name)
+	s.say("%s$ # a Go program gives %s the image %s", at.prompt, name, request.Image)
 	defer s.begin(c)()
 	ctx, interrupt := context.WithCancel(s.ctx)
 	defer interrupt()
