@@ -302,6 +302,7 @@ func (in *intruder) addJoinSecrets(cluster *api.Cluster) {
 	_, request := newKeyRequest(in.t)
 	to := in.managers()[0]
 	joining := api.Node{ID: api.NodeID(api.NewID(cryptorand.Reader)), Hostname: "intruder", Addr: to.Addr, APIPort: to.APIPort, GossipPort: to.GossipPort}
+	joining.Info = joining.Info.WithProtocol()
 	for role, secret := range map[api.Role]string{api.RoleWorker: cluster.WorkerToken, api.RoleManager: cluster.ManagerToken} {
 		in.attempts[fmt.Sprintf("the join secret of %ss", role)] = func() error {
 			req := &api.AdmitRequest{Secret: secret, Node: joining, Request: request, AnyVXLANPort: true}

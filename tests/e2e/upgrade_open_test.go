@@ -36,7 +36,7 @@ func (c *cluster) openConnections(t *testing.T) (all openConnections) {
 		all = append(all, openConnection{who + " to " + addr, addr, conn, bufio.NewReader(conn), newStream(resp)})
 	}
 	for _, node := range c.names() {
-		open("the client", c.outside(), c.addr(node, counterPort))
+		open("the client", c.outside(), c.addr(node, int(counterPort)))
 	}
 	counter := c.mustServe(t, "upgrade_counter")[0]
 	for _, task := range c.mustServe(t, "upgrade_web") {

@@ -5,6 +5,8 @@ services:
     ports: ["8080:8080"]
     secrets: [password]
     stop_grace_period: 2s
+    x-orch:
+      http: {host: shop.example.com, port: 8080}
     deploy:
       replicas: 3
       update_config: {order: start-first, monitor: 500ms}
@@ -14,6 +16,14 @@ services:
     environment: {DATA: /data/count}
     ports: ["8081:8080"]
     volumes: ["data:/data"]
+    stop_grace_period: 1s
+    deploy: {update_config: {monitor: 0s}}
+
+  mirrored:
+    image: ${PROBE_IMAGE}
+    environment: {DATA: /data/count}
+    ports: ["8082:8080"]
+    volumes: ["mirrored:/data"]
     stop_grace_period: 1s
     deploy: {update_config: {monitor: 0s}}
 
@@ -40,3 +50,5 @@ secrets:
   password: {environment: PASSWORD}
 volumes:
   data:
+  mirrored:
+    x-orch: {copies: 2, size: 320m}
