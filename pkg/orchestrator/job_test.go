@@ -79,8 +79,15 @@ func TestJobsCompleteOnce(t *testing.T) {
 		}
 		act := func(fail bool) {
 			for _, task := range api.Sorted(c.snap.Tasks) {
+				if c.snap.Tasks[task.ID] == nil {
+					continue // the successor of an absent task that has just returned
+				}
 				status, ok := c.next(task)
-				if task.Status.State == api.TaskRunning && task.Desired == api.DesiredRun && c.snap.Nodes[task.NodeID].State == api.NodeReady {
+				ends := task.Status.State == api.TaskRunning && task.Desired == api.DesiredRun && c.snap.Nodes[task.NodeID].State == api.NodeReady
+				if ok && task.Absent() {
+					ends = rapid.Bool().Draw(t, "ended while absent")
+				}
+				if ends {
 					status, ok = api.TaskStatus{State: api.TaskComplete}, true
 					if fail && rapid.Bool().Draw(t, "fails") {
 						status.State = api.TaskFailed

@@ -130,6 +130,13 @@ func cleanedUp(t *api.Task) api.Change {
 	return put(t, desired(api.DesiredRemove), endpoint(api.EndpointGone), func(t *api.Task) { t.EndedAt = now })
 }
 
+// absent is a running task of the node a, just after the loss of that node.
+func absent(t *api.Task) api.Change {
+	return put(t, message("node host-a was lost"), endpoint(api.EndpointDraining), func(t *api.Task) {
+		t.Status.State, t.Status.At, t.EndedAt = api.TaskOrphaned, now, now
+	})
+}
+
 // created is the nth new task of a plan.
 func created(n, slot int, node api.NodeID, changes ...func(*api.Task)) api.Change {
 	return put(&api.Task{
@@ -285,7 +292,8 @@ func TestNodes(t *testing.T) {
 	startFirst := func(n int) func(*api.Service) {
 		return func(s *api.Service) { s.Spec.Replicas, s.Spec.Update.Order = n, api.StartFirst }
 	}
-	orphaned := cleanedUp(edit(t1, message("node host-a was lost"), at(now), func(t *api.Task) { t.Status.State = api.TaskOrphaned }))
+	givenUp := cleanedUp(absent(t1).Task)
+	successor := task("t22", 1, "b", api.TaskAssigned)
 	without := state(nil, t1)
 	delete(without.Nodes, "a")
 	constrained := func(s *api.Service) {
@@ -294,8 +302,9 @@ func TestNodes(t *testing.T) {
 	two := []*api.Task{t1, task("t22", 2, "a", api.TaskRunning)}
 	runPlans(t, []planTest{
 		{"a lost node's tasks are replaced at once", on(state(nil, t1), "a", down),
-			[]api.Change{orphaned, created(1, 1, "", reason("node host-a was lost"))}},
-		{"the tasks of a lost node do not change", on(state(replicas(0), edit(orphaned.Task)), "a", down), nil},
+			[]api.Change{absent(t1), created(1, 1, "", reason("node host-a was lost"))}},
+		{"a lost task is given up once its successor has a node", on(state(nil, absent(t1).Task, successor), "a", down), []api.Change{givenUp}},
+		{"the tasks of a lost node do not change", on(state(replicas(0), edit(givenUp.Task)), "a", down), nil},
 		{"a removed node's tasks are deleted", without, []api.Change{api.DeleteTask(t1), created(1, 1, "")}},
 		{"a drained node's task stops first", on(state(nil, t1), "a", drained), []api.Change{drain(t1, "node host-a is drained")}},
 		{"with start-first its successor starts first", on(state(startFirst(1), t1), "a", drained), []api.Change{created(1, 1, "", reason("node host-a is drained"))}},
@@ -328,7 +337,7 @@ func TestGlobal(t *testing.T) {
 			[]api.Change{drain(onA, "node host-a is drained")}},
 		{"a lost node gets no replacement",
 			on(state(global, onA, onB, onC), "a", func(n *api.Node) { n.State = api.NodeDown }),
-			[]api.Change{cleanedUp(edit(onA, message("node host-a was lost"), at(now), func(t *api.Task) { t.Status.State = api.TaskOrphaned }))}},
+			[]api.Change{absent(onA)}},
 		{"a change of mode replaces slots",
 			state(global, task("t19", 1, "a", api.TaskRunning), onA, onB, onC),
 			[]api.Change{drain(task("t19", 1, "a", api.TaskRunning), "the service is now global")}},

@@ -49,8 +49,10 @@ func checkInvariants(t *rapid.T, before *api.Snapshot, acked api.Index, after *a
 				t.Fatalf("slot %s has %d active tasks", key, active[key])
 			}
 		}
-		if task.Status.State.Terminal() && task.Endpoint.State != api.EndpointGone {
-			t.Fatalf("task %s is %s with endpoint %s", task.ID, task.Status.State, task.Endpoint.State)
+		if task.Status.State.Terminal() {
+			if want := endpointAfterEnd(before.Tasks[task.ID], task, after); task.Endpoint.State != want {
+				t.Fatalf("task %s is %s with endpoint %s, want %s", task.ID, task.Status.State, task.Endpoint.State, want)
+			}
 		}
 		if task.Endpoint.State == api.EndpointReady && task.Status.State != api.TaskRunning {
 			t.Fatalf("task %s is %s with endpoint ready", task.ID, task.Status.State)
@@ -69,6 +71,23 @@ func checkInvariants(t *rapid.T, before *api.Snapshot, acked api.Index, after *a
 			t.Fatalf("task %s is stopped while nodes may send it new flows", task.ID)
 		}
 	}
+}
+
+// endpointAfterEnd returns the state that a plan must give to the endpoint of an ended or lost task. Old is the task
+// before the plan. Only an orphan keeps its endpoint: while it may go on, or may still have clients.
+func endpointAfterEnd(old, task *api.Task, snap *api.Snapshot) api.EndpointState {
+	served := old.Endpoint.State == api.EndpointReady || old.Endpoint.State == api.EndpointDraining
+	switch {
+	case task.Absent() && served:
+		return api.EndpointDraining
+	case task.Absent():
+		return api.EndpointPending
+	case !served, task.Status.State != api.TaskOrphaned, task.Status.Removed:
+		return api.EndpointGone
+	case snap.Services[task.ServiceID] == nil, snap.Nodes[task.NodeID].CountsAsDead():
+		return api.EndpointGone
+	}
+	return api.EndpointDraining
 }
 
 // checkOneWriter asserts that no task got a node on which a task that it takes over from may still write
@@ -109,6 +128,9 @@ func checkConverged(t *rapid.T, c *cluster) {
 			t.Fatalf("task %s outlived its service", task.ID)
 		}
 		if task.Status.State.Terminal() {
+			if task.Absent() || task.Endpoint.State != api.EndpointGone {
+				t.Fatalf("task %s stays %s with endpoint %s, desired %s", task.ID, task.Status.State, task.Endpoint.State, task.Desired)
+			}
 			continue
 		}
 		if task.Status.State != api.TaskRunning || task.Endpoint.State != api.EndpointReady || task.Desired != api.DesiredRun ||
@@ -249,7 +271,7 @@ func TestClusterConverges(t *testing.T) {
 			},
 			"fail": func(t *rapid.T) {
 				task := pickTask(t, "task", func(task *api.Task) bool {
-					return task.NodeID != "" && task.Status.State != api.TaskPending && !task.Status.State.Terminal()
+					return task.NodeID != "" && task.Status.State != api.TaskPending && !task.HasEnded()
 				})
 				state := rapid.SampledFrom([]api.TaskState{api.TaskFailed, api.TaskRejected, api.TaskComplete}).Draw(t, "state")
 				c.report(task.ID, api.TaskStatus{State: state, Message: "exit code 1"})
@@ -262,6 +284,10 @@ func TestClusterConverges(t *testing.T) {
 			"lose or return node": func(t *rapid.T) {
 				c.changeNode(pickNode(t), func(n *api.Node) {
 					n.State = rapid.SampledFrom([]api.NodeState{api.NodeReady, api.NodeDown}).Draw(t, "state")
+					n.Absence = ""
+					if n.State == api.NodeDown {
+						n.Absence = rapid.SampledFrom([]api.Absence{"", api.AbsenceMachine}).Draw(t, "absence")
+					}
 				})
 			},
 			"engine silent or not": func(t *rapid.T) {
@@ -333,7 +359,7 @@ func TestClusterConverges(t *testing.T) {
 		for id := range c.snap.Nodes {
 			c.changeNode(id, func(n *api.Node) {
 				n.State, n.Availability, n.Rebalance, n.Info.EngineSilent = api.NodeReady, api.AvailabilityActive, true, false
-				n.Info.NetworkError = ""
+				n.Absence, n.Info.NetworkError = "", ""
 			})
 		}
 		c.now = c.now.Add(10 * time.Minute) // earlier failures no longer count

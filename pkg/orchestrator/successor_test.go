@@ -56,7 +56,6 @@ func TestUpdateFitsNoNode(t *testing.T) {
 		"node.hostname==typo":    onHost("typo"),
 		"node.hostname==another": all(toV2, onHost("another")),
 		"platform":               all(toV2, func(s *api.ServiceSpec) { s.Placement.Platforms = []api.Platform{{Arch: "s390x"}} }),
-		"version of orch":        func(s *api.ServiceSpec) { s.Task.NetworkMode = api.NetworkHost },
 	} {
 		for _, mode := range []api.Mode{api.ModeReplicated, api.ModeGlobal} {
 			for _, order := range []api.UpdateOrder{api.StopFirst, api.StartFirst} {

@@ -21,6 +21,8 @@ type group struct {
 	now     time.Time
 	planner Planner
 	tasks   int // created so far
+
+	rebooted api.NodeID // the node whose absent tasks have lost their containers
 }
 
 func withHostname(s *api.ServiceSpec) { s.Task.Hostname = "member-{{.Task.Slot}}" }
@@ -101,6 +103,10 @@ func (g *group) obey() {
 		if n := g.snap.Nodes[t.NodeID]; n == nil || n.State != api.NodeReady || t.Status.State == api.TaskPending {
 			continue
 		}
+		if t.Absent() {
+			g.reportAbsent(t)
+			continue
+		}
 		next := *t
 		switch {
 		case t.Status.State.Terminal():
@@ -116,6 +122,17 @@ func (g *group) obey() {
 		if next.Status != t.Status {
 			g.snap = store.After(g.snap, []api.Change{{Task: &next}})
 		}
+	}
+}
+
+// reportAbsent tells the leader what has become of a task while its node was away.
+func (g *group) reportAbsent(t *api.Task) {
+	status := t.BeforeAbsence()
+	if t.NodeID == g.rebooted {
+		status = api.TaskStatus{State: api.TaskFailed, Message: "its container was removed"}
+	}
+	if changes := orchestrator.Returned(g.snap, t, status, g.now); len(changes) > 0 {
+		g.snap = store.After(g.snap, changes)
 	}
 }
 
@@ -165,6 +182,7 @@ func TestSlotsKeepTheirAddresses(t *testing.T) {
 	reboot := func(g *group) {
 		node := g.first().NodeID
 		g.setNode(node, api.NodeDown)
+		g.rebooted = node
 		g.setNode(node, api.NodeReady)
 	}
 	for name, tt := range map[string]struct {
@@ -209,6 +227,17 @@ func TestSlotsKeepTheirAddresses(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestAbsentTaskGoesOnWithItsAddress(t *testing.T) {
+	g := newGroup(t, "10.128.0.0/24", withVolume)
+	old := g.first()
+	g.setNode(old.NodeID, api.NodeDown)
+	g.add("other", 3)
+	g.setNode(old.NodeID, api.NodeReady)
+	if got := g.first(); got == nil || got.ID != old.ID || got.Endpoint.Addr != old.Endpoint.Addr {
+		t.Errorf("the slot has %+v, want the task %s with %s", got, old.ID, old.Endpoint.Addr)
 	}
 }
 
