@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
@@ -113,6 +114,34 @@ func TestRebalanceWithFailedSlot(t *testing.T) {
 	}
 	if diff := cmp.Diff([]int{2, 2}, c.spreadOf("web")); diff != "" || c.snap.Nodes["n1"].Rebalance {
 		t.Errorf("finished: %v, tasks of each node (-want +got):\n%s", !c.snap.Nodes["n1"].Rebalance, diff)
+	}
+}
+
+// Absent tasks count on no node. The rebalancing must not end just before they go on.
+func TestRebalanceWaitsForAbsentTasks(t *testing.T) {
+	for name, meanwhile := range map[string]func(*api.Node){
+		"their node is back too": returns,
+		"their node is awaited":  func(n *api.Node) { n.AwaitedUntil = now.Add(30 * time.Second) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(2)
+			c.changeNode("n1", isAway)
+			c.service("web", func(s *api.ServiceSpec) { s.Replicas = 4 })
+			c.rest(t)
+			c.changeNode("n0", isAway)
+			c.rest(t)
+			c.changeNode("n0", meanwhile)
+			c.changeNode("n1", returns)
+			c.step()
+			c.changeNode("n0", returns)
+			c.rest(t)
+			if diff := cmp.Diff([]int{2, 2}, c.spreadOf("web")); diff != "" {
+				t.Errorf("tasks of each node (-want +got):\n%s", diff)
+			}
+			if c.snap.Nodes["n1"].Rebalance {
+				t.Error("the rebalancing does not end")
+			}
+		})
 	}
 }
 

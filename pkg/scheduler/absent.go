@@ -1,6 +1,10 @@
 package scheduler
 
-import "github.com/orch-dev/orch/pkg/api"
+import (
+	"slices"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
 
 // awaitsNode says why a task does not replace the absent task of its slot yet; "" if it may.
 func (p *planner) awaitsNode(t *api.Task) string {
@@ -25,6 +29,16 @@ func (f *fit) awaitsReport(t *api.Task, i int) string {
 		}
 	}
 	return ""
+}
+
+// expectsAbsent reports whether an absent task of a service may go on soon, because its node is back or awaited.
+func (p *planner) expectsAbsent(svc *api.Service) bool {
+	for slot := range p.awaited {
+		if slot.service == svc.ID {
+			return true
+		}
+	}
+	return slices.ContainsFunc(p.unclaimed, func(t *api.Task) bool { return t.ServiceID == svc.ID })
 }
 
 // awaitsOrphan says why a singleton's task does not start yet; "" if it may. A node that has returned may be stopping

@@ -105,10 +105,14 @@ func Moves(snap *api.Snapshot, now time.Time) (all []Move) {
 	return all
 }
 
-// nextMoves returns up to most moves of a service. Busy: the service is uneven, but not at rest.
+// nextMoves returns up to most moves of a service. Busy: the service is uneven but not at rest, or its spread is not
+// known yet.
 func (p *planner) nextMoves(svc *api.Service, target func(*api.Node) bool, most int) (moves []Move, busy bool) {
 	if !p.mayRebalance(svc) {
 		return nil, false
+	}
+	if p.expectsAbsent(svc) {
+		return nil, true
 	}
 	b := p.balance(svc, target)
 	for range most {
