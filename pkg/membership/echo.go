@@ -20,7 +20,7 @@ const (
 	tokenLength  = 16
 )
 
-// Echo sends datagrams to a node's gossip address until one is answered, or ctx ends. Unlike Ping, it accepts an answer
+// Echo sends datagrams to a node's gossip address until one is answered, or ctx ends. Unlike memberlist's Ping, it accepts an answer
 // from any distance.
 func (m *Members) Echo(ctx context.Context, id api.NodeID, addr netip.AddrPort) error {
 	list := m.list.Load()

@@ -18,9 +18,6 @@ func testEchoTellsDistanceFromSilence(t *testing.T, r *ring) {
 		defer cancel()
 		return near.Echo(ctx, far.id, addr)
 	}
-	if near.Ping(far.id, addr) == nil {
-		t.Error("the node is not too far for a ping")
-	}
 	if err := echo(); err != nil {
 		t.Error(err)
 	}

@@ -12,7 +12,6 @@ import (
 	"log/slog"
 	"maps"
 	"math/rand/v2"
-	"net"
 	"net/netip"
 	"slices"
 	"sync"
@@ -315,16 +314,4 @@ func (w debugLog) Write(p []byte) (int, error) {
 	}
 	w.log.Debug("gossip: " + string(line))
 	return len(p), nil
-}
-
-// Ping sends one datagram to a node's gossip address, and waits up to probeTimeout for the answer.
-func (m *Members) Ping(id api.NodeID, addr netip.AddrPort) error {
-	list := m.list.Load()
-	if list == nil {
-		return errors.New("gossip has not started")
-	}
-	if _, err := list.Ping(string(id), net.UDPAddrFromAddrPort(addr)); err != nil {
-		return fmt.Errorf("ping %s: %w", addr, err)
-	}
-	return nil
 }

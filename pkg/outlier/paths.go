@@ -57,9 +57,6 @@ type Path struct {
 }
 
 // Paths decides which nodes to probe, and judges the paths by the answers. Its zero value is ready.
-//
-// A node that has never answered is judged only after Expect. An older node answers outside the overlay, so a firewall
-// without state may drop only the answers. All remote replicas would then be avoided for nothing.
 type Paths struct {
 	round   int
 	rested  int // the first round with bursts after a stall
@@ -78,7 +75,6 @@ type peer struct {
 	since     int // round of the last change of state
 	probed    int // round of the last probe
 	heard     bool
-	expected  bool // see Expect
 	roundTrip time.Duration
 
 	unanswered, unansweredSince int // probes since the last answer, and the round of the first
@@ -148,9 +144,6 @@ func (p *Paths) follow(nodes []api.NodeID) {
 		}
 	}
 }
-
-// Expect says that a node of this round answers through the overlay. Its path is then silent also if it has never answered.
-func (p *Paths) Expect(node api.NodeID) { p.peers[node].expected = true }
 
 // Sent records a probe of this round. Its number must be unique.
 func (p *Paths) Sent(node api.NodeID, number uint64) {
@@ -249,7 +242,6 @@ func (n *peer) judge(round int) {
 	n.flaps = n.flaps && wasSilent
 	next := n.state
 	switch share, seconds := n.loss(); {
-	case !n.heard && !n.expected:
 	case n.unanswered >= silentProbes && round-n.unansweredSince >= silentAfter:
 		next, n.results, n.answering = loadbalancer.PathSilent, nil, 0
 	case n.state == loadbalancer.PathSilent && (n.answering == 0 || round-n.answering < recovery):

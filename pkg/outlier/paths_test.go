@@ -137,20 +137,11 @@ func TestFlappingPathIsAvoidedUntilItIsCalm(t *testing.T) {
 	}
 }
 
-func TestNodeThatNeverAnsweredIsNotJudged(t *testing.T) {
-	n := newNetwork(1, 1)
-	n.loss["n0"] = 1
-	if n.run(time.Minute); len(n.List()) > 0 {
-		t.Errorf("got %+v", n.List())
-	}
-}
-
 // The path was already broken when the daemon started. Its late beginning is no flap.
-func TestExpectedNodeThatNeverAnsweredIsSilent(t *testing.T) {
+func TestNodeThatNeverAnsweredIsSilent(t *testing.T) {
 	n := newNetwork(1, 1)
 	n.loss["n0"] = 1
 	n.run(ProbeRound)
-	n.Expect("n0")
 	n.run(2 * time.Second)
 	if times := n.run(time.Minute)["n0"]; times[loadbalancer.PathSilent] != time.Minute {
 		t.Errorf("the path was %v", times)
