@@ -109,7 +109,7 @@ type DoorBackend struct {
 	Percent int `json:"percent,omitempty"`
 	// Ports replace those of the routes: 0, and the ports of another version of the service than the task's.
 	Ports map[uint16]uint16 `json:"ports,omitempty"`
-	// Node runs the task, and Weight is that node's. An older daemon sends neither; the weight is then 1.
+	// Node runs the task, and Weight is that node's.
 	Node   NodeID `json:"node,omitempty"`
 	Weight uint16 `json:"weight,omitempty"`
 	// OnTrial: see Service.IsOnTrial.

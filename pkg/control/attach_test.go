@@ -108,12 +108,12 @@ func TestAttach(t *testing.T) {
 			t.Fatal("no event says who used the task")
 		}
 	}
-	d, _, err = open("blog_web.2") // on a node that has no such procedure
+	d, _, err = open("blog_web.2") // on a node that does not serve the call
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := d.Receive(); err == nil || err == io.EOF || !strings.Contains(err.Error(), "node "+near.node.Hostname+" runs an older version of orch, without `orch exec`") {
-		t.Errorf("an old node: %v", err)
+	if _, err := d.Receive(); err == nil || err == io.EOF || !strings.Contains(err.Error(), "node "+near.node.Hostname+", where blog_web.2 runs") {
+		t.Errorf("a node that fails: %v", err)
 	}
 	if _, _, err := open("nothing"); api.CodeOf(err) != api.CodeNotFound {
 		t.Errorf("an unknown task: %v", err)

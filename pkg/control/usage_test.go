@@ -13,13 +13,11 @@ import (
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
-// serveLoad adds a ready worker that answers with load. With nil it has an older version.
+// serveLoad adds a ready worker that answers with load.
 func (s *site) serveLoad(t *testing.T, name string, load func(context.Context, *api.LoadRequest) (*api.Load, error)) {
 	t.Helper()
 	j, listener, mux := s.member(t, api.RoleWorker), must(net.Listen("tcp", "127.0.0.1:0")), rpc.NewMux()
-	if load != nil {
-		rpc.Serve(mux, api.CallLoad, load)
-	}
+	rpc.Serve(mux, api.CallLoad, load)
 	node, addr := *s.Replica.Snapshot().Nodes[j.node.ID], listener.Addr().(*net.TCPAddr).AddrPort()
 	node.Hostname, node.State, node.Addr, node.APIPort = name, api.NodeReady, addr.Addr(), addr.Port()
 	must(s.Replica.Commit(deadline(t), []api.Change{{Node: &node}}))
@@ -30,7 +28,7 @@ func (s *site) serveLoad(t *testing.T, name string, load func(context.Context, *
 	t.Cleanup(func() { <-done })
 }
 
-// Nodes that hang or are older have an error, and others their figures. A late answer is used.
+// Nodes that hang or measure nothing have an error, and others their figures. A late answer is used.
 func TestUsageOfOddNodes(t *testing.T) {
 	s, wake := newSite(t), make(chan struct{})
 	load := &api.Load{Span: time.Second, Machine: api.Consumed{Memory: 5}}
@@ -42,11 +40,10 @@ func TestUsageOfOddNodes(t *testing.T) {
 		}
 		return load, ctx.Err()
 	})
-	s.serveLoad(t, "old", nil)
 	s.serveLoad(t, "zero", func(context.Context, *api.LoadRequest) (*api.Load, error) { return &api.Load{}, nil })
 	await := func(hung string) {
 		t.Helper()
-		want := "good 5 , hung " + hung + ", old 0 runs an older version of orch, which measures no load, zero 0 has measured nothing"
+		want := "good 5 , hung " + hung + ", zero 0 has measured nothing"
 		until(t, want, func() error {
 			var nodes []string
 			for _, n := range must(s.Observe.Usage(t.Context(), &api.UsageRequest{})).Nodes[1:] { // after the manager

@@ -60,7 +60,9 @@ func TestReplacementProblems(t *testing.T) {
 	failed := api.ACMEAttempts{Problem: "the CA is away"}
 	snap = snap.With([]api.Change{
 		certs.Write(snap, "old.shop.dev", api.CertificateState{Revocations: []api.Revocation{{ACMEAttempts: failed}}}, now),
-		certs.WriteAccount(snap, &api.ACMEAccount{Key: []byte("new"), Former: []api.FormerACMEAccount{{Key: []byte("old"), ACMEAttempts: failed}}}, now),
+		certs.WriteAccount(snap, &api.ACMEAccount{
+			Key: []byte("new"), Of: snap.Cluster.Issuer().ID(), Former: []api.FormerACMEAccount{{Key: []byte("old"), ACMEAttempts: failed}},
+		}, now),
 	})
 	got := make(map[string]string)
 	for _, p := range New(Config{}).Problems(snap, now) {
