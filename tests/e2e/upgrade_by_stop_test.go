@@ -45,7 +45,7 @@ func TestUpgradeByStop(t *testing.T) {
 	}
 
 	await(t, patience, "the forgotten node is down, with its step", func() error {
-		if out, _ := u.by(t, thisVersion, "n1", "status"); !strings.Contains(out, api.UpgradeOldNode) {
+		if out, _ := u.by(t, thisVersion, "n1", "top", "--no-stream"); !strings.Contains(out, api.UpgradeOldNode) {
 			return errors.New(out)
 		}
 		return nil

@@ -43,6 +43,7 @@ func newUpgrading(t *testing.T, commit string, nodes int) *upgrading {
 	}
 	t.Cleanup(u.Setenv("PASSWORD", password))
 	t.Cleanup(u.Setenv("STEP", "0"))
+	t.Cleanup(u.Setenv("JOB_IMAGE", probeImage("v1")))
 	u.deploy(t, upgrade, "v1")
 	u.settle(t)
 	u.awaitMirrors(t, "n1", "upgrade_mirrored")

@@ -62,7 +62,9 @@ func (u *upgrading) changeVersion(t *testing.T, from, to string) (counts map[cou
 	step := func(node, version string) {
 		t.Helper()
 		began := time.Now()
-		u.install(node, version)
+		if runs[node] != version {
+			u.install(node, version)
+		}
 		u.restart(t, node)
 		u.awaitVersion(t, node, version)
 		runs[node] = version

@@ -35,7 +35,7 @@ services:
     deploy: {update_config: {monitor: 0s}}
 
   job:
-    image: ${PROBE_IMAGE}
+    image: ${JOB_IMAGE}
     command: [job]
     deploy: {mode: replicated-job, replicas: 2}
 
