@@ -24,7 +24,7 @@ import (
 )
 
 // forOperator matches advice that works only on the node's own machine.
-var forOperator = regexp.MustCompile("\\bhere\\b|orch (leave|unlock|init|join|cluster restore)|systemctl|journalctl|run this on")
+var forOperator = regexp.MustCompile(`\bhere\b|orch (leave|unlock|init|join|cluster restore)|systemctl|journalctl|run this on`)
 
 var (
 	remoteUser = rpc.Caller{Identity: pki.Identity{Cluster: "c", Role: api.RoleUser, Node: "ada"}}
