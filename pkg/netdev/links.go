@@ -9,6 +9,7 @@
 //	repair.go       restore what other programs removed; watch.go says when to look
 //	connections.go  who uses a task's connections; pause.go, when nobody waits for a response
 //	routes.go       the node's own addresses and routes; contacts.go, the machines that it talks to
+//	release06.go    remove what release 0.6.0 has left on the node
 //
 // eBPF programs on the host's end of each pair forward the packets between tasks. The kernel
 // routes the others: between a task and its node, and from a task to the outside.
@@ -68,6 +69,9 @@ func New(cfg Config) *Links {
 
 // Setup prepares the node for tasks. It is idempotent, and changes nothing that is already right.
 func (l *Links) Setup() error {
+	if err := removeAddressOf06(); err != nil {
+		return fmt.Errorf("remove address %s: %w", nameServerOf06, err)
+	}
 	if _, err := applySettings(l.nodeSettings(), l.cfg.Sysctl); err != nil {
 		return err
 	}

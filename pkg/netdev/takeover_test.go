@@ -39,3 +39,16 @@ func TestAddressOfEarlierVersion(t *testing.T) {
 		t.Errorf("addresses: %s", got)
 	}
 }
+
+// Version 0.6.0 has put its name server's address on the loopback device.
+func TestSetupRemovesAddressOf06(t *testing.T) {
+	f := newFabric(t)
+	sh(t, f.node, "ip address add 169.254.20.53/32 scope host dev lo; ip address add 169.254.20.10/32 scope host dev lo")
+	for range 2 {
+		in(t, f.node, f.links.Setup)
+		got := ip(t, f.node, "-4", "-brief", "address", "show", "dev", "lo")
+		if strings.Contains(got, "169.254.20.53") || !strings.Contains(got, "169.254.20.10") {
+			t.Errorf("the addresses are %q, want only that of orch removed", got)
+		}
+	}
+}
