@@ -15,11 +15,11 @@ import (
 
 // checkCall refuses a request that the daemon or the leader is too old for.
 func checkCall[Req any](ctx context.Context, c *Daemon, procedure string, req *Req) error {
-	row := api.Procedures[procedure]
+	row, hasAdditions := api.Procedures[procedure], len(api.AdditionsIn(req)) > 0
 	switch {
-	case row.Effect != api.Writes && len(api.AdditionsIn(req)) == 0:
+	case row.Effect != api.Writes && !hasAdditions:
 		return nil
-	case row.By == api.ByNode:
+	case row.By == api.ByNode, row.By == api.ByManager && !hasAdditions: // these work without a leader
 		return c.CheckDaemon(ctx)
 	}
 	return CheckCluster(ctx, c, req)

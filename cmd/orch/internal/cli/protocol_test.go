@@ -19,6 +19,7 @@ import (
 type versions struct {
 	daemon, leader api.NodeInfo
 	stated         *api.ClusterProtocol
+	noLeader       bool
 }
 
 // callAt makes a call, and reports whether it has reached the daemon.
@@ -31,8 +32,13 @@ func callAt[Req, Res any](t *testing.T, v versions, call api.UnaryCall[Req, Res]
 	rpc.Serve(mux, api.CallInfo, func(context.Context, *api.Empty) (*api.Info, error) {
 		return &api.Info{Node: api.Node{Info: v.daemon}, LeaderFeatures: v.leader.Features}, nil
 	})
-	if v.stated != nil {
-		rpc.Serve(mux, api.CallLeader, func(context.Context, *api.Empty) (*api.ClusterProtocol, error) { return v.stated, nil })
+	if v.stated != nil || v.noLeader {
+		rpc.Serve(mux, api.CallLeader, func(context.Context, *api.Empty) (*api.ClusterProtocol, error) {
+			if v.noLeader {
+				return nil, api.NotDone("no quorum")
+			}
+			return v.stated, nil
+		})
 	}
 	client := rpc.NewLocalClient(clitest.ServeLocal(t, mux))
 	defer client.Close()
@@ -52,11 +58,11 @@ func TestDeployToOtherReleases(t *testing.T) {
 		versions
 		plain, withKey string // the refusals
 	}{
-		"today":               {versions{today, today, &api.ClusterProtocol{Lowest: api.ThisProtocol}}, "", ""},
-		"a worker of 0.6.0":   {versions{today, today, &api.ClusterProtocol{Lowest: api.OldestProtocol, Behind: []string{"n3"}}}, "", needs + "n3 first"},
-		"a leader of 0.6.0":   {versions{today, last, silent}, "", needs + "the nodes first"},
-		"0.6.0":               {versions{last, last, silent}, "", needs + "the nodes first"},
-		"only the leader 0.5": {versions{last, of05, silent}, tooOld, tooOld},
+		"today":               {versions{daemon: today, leader: today, stated: &api.ClusterProtocol{Lowest: api.ThisProtocol}}, "", ""},
+		"a worker of 0.6.0":   {versions{daemon: today, leader: today, stated: &api.ClusterProtocol{Lowest: api.OldestProtocol, Behind: []string{"n3"}}}, "", needs + "n3 first"},
+		"a leader of 0.6.0":   {versions{daemon: today, leader: last, stated: silent}, "", needs + "the nodes first"},
+		"0.6.0":               {versions{daemon: last, leader: last, stated: silent}, "", needs + "the nodes first"},
+		"only the leader 0.5": {versions{daemon: last, leader: of05, stated: silent}, tooOld, tooOld},
 		"0.5":                 {versions{daemon: of05, stated: silent}, tooOld, tooOld},
 		"0.3":                 {versions{daemon: released.NodeInfo(t, released.Version03)}, tooOld, tooOld},
 	} {
@@ -82,5 +88,16 @@ func TestCallsOfAnOldDaemon(t *testing.T) {
 	}
 	if reached, err := callAt(t, old, api.CallNodes, &api.NodesRequest{}); !reached {
 		t.Errorf("a read: %v", err)
+	}
+}
+
+// A manager moves a floating address by itself, so a user can do that while the cluster has no quorum.
+func TestChangeThatNeedsNoLeader(t *testing.T) {
+	leaderless := versions{daemon: api.NodeInfo{}.WithProtocol(), noLeader: true}
+	if reached, err := callAt(t, leaderless, api.CallMoveAddress, &api.MoveAddressRequest{}); !reached {
+		t.Errorf("the move was not sent: %v", err)
+	}
+	if reached, err := callAt(t, leaderless, api.CallDeploy, &api.DeployRequest{}); reached || api.CodeOf(err) != api.CodeUnavailable {
+		t.Errorf("a deploy: sent %t, %v", reached, err)
 	}
 }
