@@ -72,6 +72,10 @@ func addFields[Req any](hasRow map[string]bool) {
 // writtenFields returns the fields that carry users' keys and flags. A spec is in each DeployRequest.
 func writtenFields() (hasRow map[string]bool) {
 	hasRow = map[string]bool{}
+	addFields[api.InitRequest](hasRow)
+	addFields[api.JoinRequest](hasRow)
+	addFields[api.RestoreRequest](hasRow)
+	addFields[api.RestoreFromStoreRequest](hasRow)
 	addFields[api.DeployRequest](hasRow)
 	addFields[api.RestartRequest](hasRow)
 	addFields[api.UpdateClusterRequest](hasRow)

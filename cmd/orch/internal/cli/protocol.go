@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,20 +21,24 @@ func checkCall[Req any](ctx context.Context, c *Daemon, procedure string, req *R
 	case row.Effect != api.Writes && !hasAdditions:
 		return nil
 	case row.By == api.ByNode, row.By == api.ByManager && !hasAdditions: // these work without a leader
-		return c.CheckDaemon(ctx)
+		return CheckDaemon(ctx, c, req)
 	}
 	return CheckCluster(ctx, c, req)
 }
 
-// CheckDaemon refuses a daemon that is too old for this program. If it does not answer, the caller's request will fail
-// with a better message.
-func (c *Daemon) CheckDaemon(ctx context.Context) error {
+// CheckDaemon refuses a daemon that is too old for this program, or for the flags in a request. If it does not answer,
+// that request will fail with a better message.
+func CheckDaemon[Req any](ctx context.Context, c *Daemon, req *Req) error {
 	client, err := c.Client()
 	if err != nil {
 		return err
 	}
 	if info, err := rpc.Do(rpc.WithRead(ctx, api.ReadLeased), client, api.CallInfo, &api.Empty{}); err == nil {
-		return api.CheckPeer("the daemon", info.Node.Info.Speaks(), "use the command line of its version, or install "+api.ThisRelease+" and restart the daemon")
+		speaks := info.Node.Info.Speaks()
+		return cmp.Or(
+			api.CheckPeer("the daemon", speaks, "use the command line of its version, or install "+api.ThisRelease+" and restart the daemon"),
+			api.ClusterProtocol{Lowest: speaks, Behind: []string{info.Node.Hostname}}.Allows(api.AdditionsIn(req)),
+		)
 	}
 	return nil
 }

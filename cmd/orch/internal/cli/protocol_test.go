@@ -91,6 +91,17 @@ func TestCallsOfAnOldDaemon(t *testing.T) {
 	}
 }
 
+func TestNewFlagForADaemonOfTheLastRelease(t *testing.T) {
+	released.Add(t, api.Addition{Name: "`--new`", Request: func(req any) bool { _, is := req.(*api.JoinRequest); return is }})
+	reached, err := callAt(t, versions{daemon: released.NodeInfo(t, released.Last)}, api.CallJoin, &api.JoinRequest{})
+	if reached || !strings.Contains(fmt.Sprint(err), "`--new` needs orch 0.7") {
+		t.Errorf("to the last release: sent %t, %v", reached, err)
+	}
+	if reached, err := callAt(t, versions{daemon: api.NodeInfo{}.WithProtocol()}, api.CallJoin, &api.JoinRequest{}); !reached {
+		t.Errorf("to this release: %v", err)
+	}
+}
+
 // A manager moves a floating address by itself, so a user can do that while the cluster has no quorum.
 func TestChangeThatNeedsNoLeader(t *testing.T) {
 	leaderless := versions{daemon: api.NodeInfo{}.WithProtocol(), noLeader: true}

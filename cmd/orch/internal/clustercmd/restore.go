@@ -71,7 +71,7 @@ Add --isolate, so that they cannot call the outside, as to send mail or to charg
 			if cmd.Flags().Changed("epoch") {
 				r.req.Epoch = &r.epoch
 			}
-			if err := r.daemon.CheckDaemon(cmd.Context()); err != nil {
+			if err := cli.CheckDaemon(cmd.Context(), r.daemon, &r.req); err != nil {
 				return err
 			}
 			if r.req.Force {
