@@ -91,7 +91,7 @@ func (m *Manager) bind(ctx context.Context, client *acme.Client, account *acme.A
 func (m *Manager) keepAccount(ctx context.Context) {
 	snap := m.State.Snapshot()
 	account := certs.Account(snap)
-	if account == nil || (account.Of != "" && !certs.MustReplace(snap, account)) {
+	if account == nil || !certs.MustReplace(snap, account) {
 		return
 	}
 	if _, err := m.accountKey(ctx); err != nil && ctx.Err() == nil {

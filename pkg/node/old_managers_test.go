@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/rpc"
@@ -21,9 +22,14 @@ func (m otherManager) RoundTrip(r *http.Request) (*http.Response, error) {
 	rpc.Serve(mux, api.CallInfo, func(context.Context, *api.Empty) (*api.Info, error) {
 		return &api.Info{Node: api.Node{Hostname: "n2", Info: m.info}}, nil
 	})
-	mux.ServeHTTP(w, r)
+	mux.ServeHTTP(withDeadline{w}, r)
 	return w.Result(), nil
 }
+
+// withDeadline accepts the limit that a handler sets for the body of its request.
+type withDeadline struct{ http.ResponseWriter }
+
+func (withDeadline) SetReadDeadline(time.Time) error { return nil }
 
 func TestManagerStartsBesideOtherReleases(t *testing.T) {
 	for name, tt := range map[string]struct {
