@@ -281,16 +281,16 @@ func TestBreakInWorker(t *testing.T) {
 	stolen, manager := c.copyDisk(t, lost), c.copyDisk(t, "n1")
 	in := c.newIntruder(t, manager.state, lost)
 	in.addCertificate("the node's key", stolen.Credentials())
-	in.addStateStream(stolen.Credentials())
 	in.addGossipKey(stolen.GossipKey)
 	in.addJoinSecrets(manager.state.Cluster)
-	in.getsIn()
 	for _, node := range c.names(lost) {
 		c.hasLink(t, node, lost)
 	}
 
-	// An intruder's daemon would not end its links.
+	// An intruder's daemon would not end its links. The real one would also take the stream back: a node has only one.
 	mustDo(t, c.StopDaemon(t.Context(), lost))
+	in.addStateStream(stolen.Credentials())
+	in.getsIn()
 	began := time.Now()
 	out := asAda("node", "rm", "--compromised", "--yes", lost)
 	t.Logf("the command has taken %.1f s:\n%s", time.Since(began).Seconds(), out)
