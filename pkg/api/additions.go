@@ -81,7 +81,9 @@ func (a *Addition) inSpec(s *ServiceSpec) bool { return s != nil && a.Spec != ni
 func (a *Addition) inRequest(req any) bool {
 	switch r := req.(type) {
 	case *PlanRequest: // a plan is refused like its request
-		return (r.Deploy != nil && a.inRequest(r.Deploy)) || (r.SetService != nil && a.inRequest(r.SetService))
+		inDeploy := r.Deploy != nil && a.inRequest(r.Deploy)
+		inService := r.SetService != nil && a.inRequest(r.SetService)
+		return inDeploy || inService
 	case *DeployRequest:
 		if slices.ContainsFunc(r.Services, func(s ServiceSpec) bool { return a.inSpec(&s) }) {
 			return true

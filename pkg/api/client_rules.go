@@ -120,7 +120,7 @@ func (s *ServiceSpec) Rules() (n int) {
 	return n
 }
 
-// HasNetRules reports whether the spec restricts or limits its clients, or what it may call.
+// HasNetRules reports whether the spec has rules for its clients, or for its own calls.
 func (s *ServiceSpec) HasNetRules() bool {
 	choosesClients := s.Rules() > 0 || s.hasVia() || len(s.Lists()) > 0
 	return s.Reach != nil || choosesClients || s.HasLimits()

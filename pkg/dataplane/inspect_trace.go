@@ -161,8 +161,10 @@ func (t *tracer) fromTask() error {
 	}
 	key, fe, ok := t.published(true)
 	ownLinkLocal := t.req.Addr.IsLinkLocalUnicast() && t.isLocal()
+	toOwnNode := ownLinkLocal || t.p.daddr == t.node.Underlay
+	isInternal := task.Flags&bpf.OrchEndpointFlagsENDPOINT_OUTSIDE == 0
 	switch {
-	case !ok && !ownLinkLocal && t.p.daddr != t.node.Underlay && task.Flags&bpf.OrchEndpointFlagsENDPOINT_OUTSIDE == 0:
+	case isInternal && !ok && !toOwnNode:
 		return t.drop("internal")
 	case (!ownLinkLocal || t.req.Port != dnsPort) && t.outOfReach():
 		return nil

@@ -138,7 +138,7 @@ func DoAtAny[Req, Res any](ctx context.Context, manager func() *Client, call api
 	return res, err
 }
 
-// repeats reports whether the client repeats calls of a procedure. A user calls no particular manager, so any of them
+// repeats reports whether the client repeats calls of a procedure. A user calls no particular manager, so any manager
 // may answer a user's read of a node.
 func (c *Client) repeats(procedure string) bool {
 	p, known := api.Procedures[procedure]

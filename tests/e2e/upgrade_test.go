@@ -39,7 +39,7 @@ func TestUpgradeFromLast(t *testing.T) {
 }
 
 // changeVersion gives one node after the other a version, with a restart as a package manager does it. Meanwhile
-// clients connect through all nodes, by port and by host name; two of them count in a volume and in a mirror; and a
+// clients connect through all nodes, by port and by host name. One client counts in a volume, and one in a mirror. A
 // user changes the state. No request may fail, no open connection may break, no task may be replaced, and the mirror
 // may not fail over. After each node, each version's command line must work with managers of the other version.
 func (u *upgrading) changeVersion(t *testing.T, from, to string) (counts map[counterAt]int) {

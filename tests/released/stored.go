@@ -3,7 +3,6 @@ package released
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"io/fs"
 	"os"
 	"os/exec"
@@ -65,8 +64,11 @@ func Objects(t *testing.T, name string) *api.Snapshot {
 	}
 	known := json.NewDecoder(bytes.NewReader(compact.Bytes()))
 	known.DisallowUnknownFields()
+	if err := known.Decode(&withDropped{}); err != nil {
+		t.Fatalf("check that all fields of %s are known: %v", name, err)
+	}
 	snap := &api.Snapshot{}
-	if err := errors.Join(known.Decode(&withDropped{}), json.Unmarshal(compact.Bytes(), snap)); err != nil {
+	if err := json.Unmarshal(compact.Bytes(), snap); err != nil {
 		t.Fatalf("read the objects of %s: %v", name, err)
 	}
 	return snap

@@ -72,7 +72,7 @@ func TestStoredStateLacksNothing(t *testing.T) {
 	}
 }
 
-// noteLists enters each list, map and pointer of a struct, also behind pointers. It marks those that are not empty.
+// noteLists adds each list, map and pointer of a struct to filled, and follows pointers. An entry is true if its field is not empty.
 func noteLists(filled map[string]bool, object reflect.Value) {
 	for f, value := range object.Fields() {
 		name := object.Type().String() + "." + f.Name

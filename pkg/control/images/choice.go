@@ -223,7 +223,9 @@ func (l *imageLookup) maySupply(a *imageAnswer) bool {
 func (l *imageLookup) published() api.ImagePin {
 	pin := api.ImagePin{Digest: l.registry}
 	for i := range l.nodes {
-		if a := &l.nodes[i]; pin.Digest != "" && pin.ID == "" && find.IsManager(a.node) && l.has(a) && slices.Contains(a.status.Digests, pin.Digest) {
+		a := &l.nodes[i]
+		isWitness := find.IsManager(a.node) && l.has(a) && a.hasDigest(pin.Digest)
+		if isWitness && pin.ID == "" {
 			pin.ID = a.status.ID
 		}
 	}
@@ -334,7 +336,13 @@ func (a *imageAnswer) created() time.Time {
 
 // is reports whether a pin stands for a node's image.
 func (a *imageAnswer) is(pin api.ImagePin) bool {
-	return pin.ID != "" && pin.ID == a.status.ID || pin.Digest != "" && slices.Contains(a.status.Digests, pin.Digest)
+	hasID := pin.ID != "" && pin.ID == a.status.ID
+	return hasID || a.hasDigest(pin.Digest)
+}
+
+// hasDigest reports whether a node's image has this digest of a registry.
+func (a *imageAnswer) hasDigest(digest string) bool {
+	return digest != "" && slices.Contains(a.status.Digests, digest)
 }
 
 // published reports whether the image is, or was, in the registry of its name.
