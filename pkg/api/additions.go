@@ -21,6 +21,16 @@ type Addition struct {
 var Additions = []Addition{
 	{Name: "`--keep-secrets`", Request: keepsSecrets},
 	{
+		Name: "`--atomic`",
+		Request: func(request any) bool {
+			deploy, is := request.(*DeployRequest)
+			return is && deploy.Atomic
+		},
+		Stored: func(c *Change) bool {
+			return c.File != nil && c.File.Class == ClassRelease && c.File.Labels[LabelAtomic] != ""
+		},
+	},
+	{
 		// It may be stored: 0.6.0 answers every client, and so loses nothing with the setting.
 		Name: "`--metrics-allow`",
 		Request: func(request any) bool {

@@ -18,6 +18,9 @@ func (s *Snapshot) Awaiting(svc *Service) []string {
 	return names
 }
 
+// IsDone reports whether the present version of a service has completed in a slot before; see Service.Done.
+func (s *Service) IsDone(slot SlotKey) bool { return slices.Contains(s.Done, slot) }
+
 // Passes reports whether the service's present change ignores a dependency, as --no-deps asks. No change passes a
 // migration or a step of pre_start, which have the condition DependencyCompleted.
 func (s *Service) Passes(d Dependency) bool { return s.NoDeps && d.Condition != DependencyCompleted }

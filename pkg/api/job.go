@@ -132,7 +132,9 @@ func (j *JobState) Last(matches func(*JobRun) bool) *JobRun {
 }
 
 // Proven reports whether a run of the job's present version has succeeded.
-func (s *Service) Proven() bool { return s.Job != nil && s.Job.Proven == s.SpecVersion }
+func (s *Service) Proven() bool {
+	return s.Job != nil && (s.Job.Proven == s.SpecVersion || len(s.Done) > 0)
+}
 
 // Owed reports whether services depend on a job whose present version has not succeeded yet. If that version has
 // run in vain and no run follows, Owed also returns the last run.

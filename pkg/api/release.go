@@ -9,6 +9,9 @@ const MaxReleases = 20
 // every version of orch keeps files of a class that it does not know.
 const ClassRelease FileClass = "release"
 
+// LabelAtomic marks the file of a release that has Release.Atomic.
+const LabelAtomic = "atomic"
+
 // ChangesHistory reports whether a change of this state is about a file of the class ClassRelease.
 func (s *Snapshot) ChangesHistory(c Change) bool {
 	f := c.File
@@ -33,6 +36,14 @@ type Release struct {
 	Message string    `json:"message,omitempty"`
 	// RollbackTo is the release that this one has returned to; 0 if it is no rollback.
 	RollbackTo int `json:"rollbackTo,omitempty"`
+	// Atomic: the leader returns the stack to the release before if this one fails.
+	Atomic bool `json:"atomic,omitempty"`
+	// ReturnsFrom is the failed atomic release from which the leader has returned with this one; otherwise 0.
+	ReturnsFrom int `json:"returnsFrom,omitempty"`
+	// Stays names the steps of that release, such as migrations, that had begun. The return does not undo their work.
+	Stays []string `json:"stays,omitempty"`
+	// NotReturned says why the leader has left a failed atomic release in place.
+	NotReturned string `json:"notReturned,omitempty"`
 	// Images are sorted by service.
 	Images  []ReleaseImage `json:"images"`
 	Outcome ReleaseOutcome `json:"outcome"`

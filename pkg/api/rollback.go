@@ -42,6 +42,7 @@ func (s *Service) RolledBack(snap *Snapshot, why string, now time.Time) *Service
 	}
 	if !before.SameTasks(&s.Spec) {
 		next.Past = s.past()
+		next.Done = nil
 	}
 	next.Update = &UpdateStatus{State: RollbackRunning, Message: why, StartedAt: now, Since: now, Undoes: s.Meta.Modified}
 	return &next

@@ -36,6 +36,9 @@ type Service struct {
 
 	// NoDeps: the last change of the tasks does not wait for dependencies; see Passes.
 	NoDeps bool `json:"noDeps,omitempty"`
+	// Done has the slots in which the present version has completed before the leader returned the stack to it. They
+	// count as complete, and get no task.
+	Done []SlotKey `json:"done,omitempty"`
 	// Rebalance: the service was scaled down, and the leader has yet to spread its tasks.
 	Rebalance bool `json:"rebalance,omitempty"`
 

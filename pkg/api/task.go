@@ -157,8 +157,8 @@ func (s *Snapshot) AwaitsRemoval(t *Task) bool {
 
 // SlotKey identifies a slot of a service: by number, or by node for a global service.
 type SlotKey struct {
-	Slot int
-	Node NodeID
+	Slot int    `json:"slot,omitempty"`
+	Node NodeID `json:"node,omitempty"`
 }
 
 // SlotKey returns the task's slot.

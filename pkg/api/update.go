@@ -128,6 +128,9 @@ func (s *Service) WithSpec(spec ServiceSpec, now time.Time) *Service {
 		return &next
 	}
 	next.NoDeps = false
+	if !same {
+		next.Done = nil
+	}
 	if !s.Spec.differsByForce(spec) || !s.Spec.SamePorts(&spec) {
 		next.PreviousPorts = nil
 	}

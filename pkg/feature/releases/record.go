@@ -72,6 +72,7 @@ func released(p *change.Plan) map[string]*api.Release {
 		if deploy, ok := edit.(change.Deploy); ok && (deploys(p) || goesBack(p, deploy)) {
 			r := add(deploy.Stack)
 			r.Message, r.RollbackTo = shortened(deploy.Message), deploy.RollbackTo
+			r.Atomic = deploy.Atomic
 		}
 		if removal, ok := edit.(change.RemoveStacks); ok { // the last service may have left the stack before
 			for _, stack := range removal.Stacks {

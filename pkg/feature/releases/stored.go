@@ -27,6 +27,9 @@ const (
 	labelWhy     = "why"
 	labelFiles   = "files"  // IDs of the stack's secrets and configs in the release, separated by spaces
 	labelUndone  = "undone" // of a rollback: the numbers of the releases with a version that it has left, likewise
+
+	labelReturnsFrom = "returns-from" // the number of the failed atomic release that this one undoes
+	labelNotReturned = "not-returned" // why a failed atomic release stays
 )
 
 // content is what a rollback restores.
@@ -61,9 +64,15 @@ func (e *encoder) store(snap *api.Snapshot, r *api.Release, changed map[string]b
 		}
 	}
 	name := r.Stack + "/" + strconv.Itoa(r.Number)
+	labels := map[string]string{labelStack: r.Stack, labelNumber: strconv.Itoa(r.Number), labelFiles: strings.Join(own, " ")}
+	if r.Atomic {
+		labels[api.LabelAtomic] = "true"
+	}
+	if r.ReturnsFrom != 0 {
+		labels[labelReturnsFrom] = strconv.Itoa(r.ReturnsFrom)
+	}
 	return stored{&api.File{
-		ID: api.FileID("release/" + name), Class: api.ClassRelease, Name: name, Data: data, CreatedAt: r.At, UpdatedAt: r.At,
-		Labels: map[string]string{labelStack: r.Stack, labelNumber: strconv.Itoa(r.Number), labelFiles: strings.Join(own, " ")},
+		ID: api.FileID("release/" + name), Class: api.ClassRelease, Name: name, Data: data, CreatedAt: r.At, UpdatedAt: r.At, Labels: labels,
 	}}.with(verdict{outcome: api.ReleaseRunning}), nil
 }
 
@@ -73,6 +82,18 @@ func (s stored) number() int {
 }
 
 func (s stored) outcome() api.ReleaseOutcome { return api.ReleaseOutcome(s.Labels[labelOutcome]) }
+
+// isAtomic reports whether the leader returns the stack to the release before if this one fails.
+func (s stored) isAtomic() bool { return s.Labels[api.LabelAtomic] != "" }
+
+// returnsFrom returns the number of the failed atomic release that the leader has undone with this one; otherwise 0.
+func (s stored) returnsFrom() int {
+	n, _ := strconv.Atoi(s.Labels[labelReturnsFrom])
+	return n
+}
+
+// notReturned says why the leader has left a failed atomic release in place; "" if it has not decided so.
+func (s stored) notReturned() string { return s.Labels[labelNotReturned] }
 
 // with returns the release with another outcome.
 func (s stored) with(v verdict) stored {
@@ -95,6 +116,9 @@ func (s stored) read(c *content) (r api.Release, _ error) {
 		return r, fmt.Errorf("read release %s: %w", s.Name, err)
 	}
 	r.Outcome, r.Why = s.outcome(), s.Labels[labelWhy]
+	r.Atomic = s.isAtomic()
+	r.ReturnsFrom = s.returnsFrom()
+	r.NotReturned = s.notReturned()
 	return r, nil
 }
 
