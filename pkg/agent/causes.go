@@ -28,15 +28,20 @@ type sight struct {
 	// closed is the first port that the user has named, if clients can reach none of them. Otherwise it is 0.
 	closed uint16
 	// loopback is set if the task listens on such a port, but only on this loopback address.
-	loopback      netip.AddrPort
+	loopback netip.AddrPort
+	// published is set if the named ports are those of the service's ports and routes.
+	published     bool
 	mayInitialize bool
+	// debutsWithFiles is set for a task with Debut that can store files.
+	debutsWithFiles bool
 }
 
 // look examines the listeners and the volumes of a task.
 func (r *taskRunner) look(t *api.Task, state api.ContainerState) sight {
 	view := r.agent.View()
-	seen := sight{mayInitialize: mayInitialize(view, t)}
+	seen := sight{mayInitialize: mayInitialize(view, t), debutsWithFiles: t.Debut && storesFiles(t, state)}
 	known := portsOf(view, t, state)
+	seen.published = known.source == published
 	if !known.declared() || known.shared || !called(view.Services[t.ServiceID], t) {
 		return seen
 	}
@@ -97,7 +102,7 @@ func (tr trouble) cause() cause {
 	switch {
 	case tr.lacks != "":
 		return lacksProgram
-	case tr.heldBack && tr.mayInitialize:
+	case tr.heldBack && (tr.mayInitialize || tr.debutsWithFiles):
 		return loopbackSpared
 	case tr.heldBack:
 		return onlyLoopback

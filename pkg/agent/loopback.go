@@ -4,14 +4,19 @@ import (
 	"context"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/database"
 )
 
 const (
 	// loopbackPatience is how long a task that must be reachable may listen only on loopback.
 	loopbackPatience = 10 * time.Second
+	// storagePatience replaces it in the debut of a task that can store files. Such a program may first fill its
+	// directory through a temporary server.
+	storagePatience = time.Minute
 	// followTime is how long the listeners of a ready task are examined, until clients can reach one.
 	followTime = 10 * time.Minute
 )
@@ -22,8 +27,9 @@ func loopbackMessage(addr netip.AddrPort) string {
 
 // timeLoopback records since when a task that must be reachable listens only on loopback.
 func (r *taskRunner) timeLoopback(t *api.Task, seen sight) {
+	mustBeReachable := t.MustBeReachable || (t.Debut && seen.published)
 	switch {
-	case !t.MustBeReachable || !seen.loopback.IsValid():
+	case !mustBeReachable || !seen.loopback.IsValid():
 		r.startup.loopback = time.Time{}
 	case r.startup.loopback.IsZero():
 		r.startup.loopback = r.agent.Now()
@@ -38,9 +44,9 @@ func (r *taskRunner) loopbackTime() time.Duration {
 	return r.agent.Now().Sub(r.startup.loopback)
 }
 
-// staysOnLoopback reports whether a task that listens only on loopback has finished its start, and so has failed.
+// staysOnLoopback reports whether a task that listens only on loopback has finished its start.
 // A task whose healthcheck fails is left to the engine: it may open its port for clients when it is ready.
-func (r *taskRunner) staysOnLoopback(ctx context.Context, state api.ContainerState, seen sight) bool {
+func (r *taskRunner) staysOnLoopback(ctx context.Context, t *api.Task, state api.ContainerState, seen sight) bool {
 	age := r.age()
 	r.again = min(max(age, firstListen), maxListen)
 	if r.loopbackTime() < loopbackPatience {
@@ -51,7 +57,24 @@ func (r *taskRunner) staysOnLoopback(ctx context.Context, state api.ContainerSta
 	if !passes {
 		passes = r.probe(ctx, state)
 	}
-	return passes && age >= state.StartPeriod && !seen.mayInitialize
+	return passes && age >= state.StartPeriod && !r.isSpared(t, seen)
+}
+
+// isSpared reports whether a task's listener on loopback may still be a temporary server. An update would stop the
+// task, so it spares every first start on a volume. A debut stops nothing, so only a database has unlimited time.
+func (r *taskRunner) isSpared(t *api.Task, seen sight) bool {
+	if !t.Debut {
+		return seen.mayInitialize
+	}
+	_, isDatabase := database.Find(&t.Spec)
+	return isDatabase || (seen.debutsWithFiles && r.loopbackTime() < storagePatience)
+}
+
+// storesFiles reports whether a task has a writable volume or path of its node.
+func storesFiles(t *api.Task, state api.ContainerState) bool {
+	return state.AnonymousVolumes != "" || slices.ContainsFunc(t.Spec.Mounts, func(m api.Mount) bool {
+		return !m.ReadOnly && (m.Type == api.MountVolume || m.Type == api.MountBind)
+	})
 }
 
 // followListeners returns where a ready task listens, for the service's next update. A task may be ready before it

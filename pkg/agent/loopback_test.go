@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -101,4 +102,75 @@ func TestReportsWhereItListens(t *testing.T) {
 			t.Errorf("(-want +got):\n%s", diff)
 		}
 	})
+}
+
+// A service's first task is not ready on loopback, and is never stopped for that. After its time, it refuses clients.
+func TestDebutOnLoopback(t *testing.T) {
+	const never = time.Duration(0)
+	mount := func(m api.Mount) func(*api.Task) {
+		return func(t *api.Task) { t.Spec.Mounts = []api.Mount{m} }
+	}
+	for name, tt := range map[string]struct {
+		health      api.ContainerHealth
+		startPeriod time.Duration
+		anonymous   string
+		edit        func(*api.Task)
+		refusesAt   time.Duration
+	}{
+		"no check":          {refusesAt: loopbackPatience},
+		"its check passes":  {health: api.HealthHealthy, refusesAt: loopbackPatience},
+		"its check fails":   {health: api.HealthStarting, refusesAt: never},
+		"a start period":    {health: api.HealthHealthy, startPeriod: 30 * time.Second, refusesAt: 30 * time.Second},
+		"a named volume":    {edit: mount(api.Mount{Type: api.MountVolume, Source: "data", Target: "/data"}), refusesAt: storagePatience},
+		"a path":            {edit: mount(api.Mount{Type: api.MountBind, Source: "/srv", Target: "/data"}), refusesAt: storagePatience},
+		"a read-only path":  {edit: mount(api.Mount{Type: api.MountBind, Source: "/srv", Target: "/data", ReadOnly: true}), refusesAt: loopbackPatience},
+		"an image's volume": {anonymous: "/data", refusesAt: storagePatience},
+		"a database": {refusesAt: never, edit: func(t *api.Task) {
+			t.Spec.Image = "mongo:8"
+			t.Spec.Mounts = []api.Mount{{Type: api.MountVolume, Source: "data", Target: "/data/db"}}
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				m, c := newMachine(), newCluster()
+				m.health = tt.health
+				m.listen("127.0.0.1:80")
+				task := assigned("a", "n1")
+				task.Debut = true
+				if tt.edit != nil {
+					tt.edit(task)
+				}
+				run(t, m, c)
+				c.put(task)
+				reaches(t, c, "a", api.TaskStarting)
+				m.set("a", func(s *api.ContainerState) {
+					s.StartPeriod = tt.startPeriod
+					s.AnonymousVolumes = tt.anonymous
+				})
+				refusesAt := never
+				for age := time.Second; age < 5*time.Minute; age += time.Second {
+					time.Sleep(time.Second)
+					seen := api.Task{Desired: api.DesiredRun, Status: c.status("a")}
+					if seen.Status.State != api.TaskStarting {
+						t.Fatalf("after %v: %+v", age, seen.Status)
+					}
+					if refusesAt == never && seen.RefusesClients() {
+						refusesAt = age
+					}
+				}
+				if late := refusesAt - tt.refusesAt; late < 0 || late > maxProbe+time.Second {
+					t.Errorf("it refuses clients after %v, want %v", refusesAt, tt.refusesAt)
+				}
+				if why := c.status("a").Message; !strings.Contains(why, "it listens only on 127.0.0.1:80") {
+					t.Errorf("its message is %q", why)
+				}
+				m.listen("0.0.0.0:80")
+				m.set("a", func(s *api.ContainerState) { s.Health = api.HealthHealthy })
+				time.Sleep(maxProbe)
+				if ready := reaches(t, c, "a", api.TaskRunning); ready.Listens != api.ListensForClients {
+					t.Errorf("the ready task has %+v", ready)
+				}
+			})
+		})
+	}
 }

@@ -78,9 +78,13 @@ func (r *taskRunner) observeStart(ctx context.Context, t *api.Task, state api.Co
 			return r.unhealthy(ctx, t, state, r.trouble(state, seen).failure())
 		}
 	case !r.startup.loopback.IsZero():
-		if r.staysOnLoopback(ctx, state, seen) {
+		if !r.staysOnLoopback(ctx, t, state, seen) {
+			break
+		}
+		if t.MustBeReachable {
 			return r.unhealthy(ctx, t, state, api.ReasonUnhealthy.Text(loopbackMessage(seen.loopback)))
 		}
+		status.Listens = api.ListensOnLoopback
 	case state.Health == api.HealthNone:
 		ready = r.serves(t, state)
 	case state.Health == api.HealthHealthy:

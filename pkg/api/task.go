@@ -43,6 +43,9 @@ type Task struct {
 	// MustBeReachable is set for a task of an update whose earlier version has served clients. The task fails if it
 	// listens only on loopback.
 	MustBeReachable bool `json:"mustBeReachable,omitempty"`
+	// Debut is set for a task of a service with published ports or routes that has never had a ready task. The task
+	// keeps running if it listens only on loopback, but is not ready; see RefusesClients.
+	Debut bool `json:"debut,omitempty"`
 
 	CreatedAt time.Time `json:"createdAt"`
 	// NotBefore delays the start of a restarted task.
@@ -134,6 +137,12 @@ func (id TaskID) Hostname() string { return string(id[:min(len(id), 12)]) }
 func (t *Task) MayRun() bool {
 	unsure := t.Status.State == TaskOrphaned || t.Status.State == TaskRejected && !t.Status.NoImage
 	return !t.Status.State.Terminal() || unsure && !t.Status.Removed
+}
+
+// RefusesClients reports whether a task with Debut has had its time to start, and listens only on loopback.
+// Status.Message has the cause. The task stays, and becomes ready if it opens a port for clients.
+func (t *Task) RefusesClients() bool {
+	return t.Desired == DesiredRun && t.Status.State == TaskStarting && t.Status.Listens == ListensOnLoopback
 }
 
 // EndpointOwner returns the task at whose endpoint clients reach this one: itself, or the owner of a sidecar.
@@ -261,7 +270,7 @@ type TaskStatus struct {
 	Ran time.Duration `json:"ran,omitempty"`
 	// OutOfMemory is set once the kernel has killed one of the task's processes.
 	OutOfMemory bool `json:"outOfMemory,omitempty"`
-	// Listens says where the task has listened while it was ready.
+	// Listens says where the task has listened while it was ready. For a starting task, see Task.RefusesClients.
 	Listens ListenScope `json:"listens,omitempty"`
 	// AwaitsPeers is set for a Successor that has listened for some seconds without becoming ready. It may need other
 	// tasks to call it.

@@ -3,7 +3,7 @@
 //
 //	plan.go       runs the features' steps, pkg/orchestrator (which tasks), pkg/ipam (their addresses),
 //	              then pkg/scheduler (their nodes)
-//	reachable.go  marks the new tasks of an update that must not listen only on loopback
+//	reachable.go  marks the new tasks that must not listen only on loopback
 //	runs.go       deletes the abandoned services of `orch run`
 //	authority.go  ends the replacement of the certificate authority
 package reconcile

@@ -1,15 +1,17 @@
 package reconcile
 
 import (
+	"slices"
+
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// demandReachable sets MustBeReachable in the tasks that the changes create. snap is the state before the changes.
+// demandReachable sets MustBeReachable or Debut in the tasks that the changes create. snap is the state before the changes.
 func demandReachable(snap *api.Snapshot, changes []api.Change) {
 	created := map[api.ServiceID][]*api.Task{}
 	for _, c := range changes {
 		isNew := c.Task != nil && !c.Delete && snap.Tasks[c.Task.ID] == nil
-		if isNew && updates(snap.Services[c.Task.ServiceID], c.Task) {
+		if isNew && mayBeJudged(snap.Services[c.Task.ServiceID], c.Task) {
 			created[c.Task.ServiceID] = append(created[c.Task.ServiceID], c.Task)
 		}
 	}
@@ -25,24 +27,41 @@ func demandReachable(snap *api.Snapshot, changes []api.Change) {
 	sidecars := snap.Sidecars()
 	for id, tasks := range created {
 		svc := snap.Services[id]
-		if len(sidecars[svc.Spec.Name]) > 0 || !servedClients(earlier[id]) { // a sidecar may pass the clients on
+		if len(sidecars[svc.Spec.Name]) > 0 { // a sidecar may pass the clients on
 			continue
 		}
+		debut := hasClients(svc) && neverReady(earlier[id])
+		demands := updates(svc) && servedClients(earlier[id])
 		started := startedSlots(svc, earlier[id])
 		for _, t := range tasks {
-			t.MustBeReachable = !started[t.SlotKey()]
+			t.Debut = debut
+			t.MustBeReachable = demands && !started[t.SlotKey()]
 		}
 	}
 }
 
-// updates reports whether a new task with its own network belongs to an unfinished update that is no rollback.
-// A paused update counts, because it would end if a restarted task became ready. svc may be nil.
-func updates(svc *api.Service, t *api.Task) bool {
+// mayBeJudged reports whether a new task can get one of the marks. svc may be nil.
+func mayBeJudged(svc *api.Service, t *api.Task) bool {
 	if svc == nil || t.SpecVersion != svc.SpecVersion || t.Spec.NetworkMode != "" {
 		return false
 	}
+	return updates(svc) || hasClients(svc)
+}
+
+// hasClients reports whether a service has published ports or routes.
+func hasClients(svc *api.Service) bool { return len(svc.Spec.Ports) > 0 || svc.Spec.Routed() }
+
+// updates reports whether a service has an unfinished update that is no rollback. A paused update counts, because it
+// would end if a restarted task became ready.
+func updates(svc *api.Service) bool {
 	unfinished := svc.Update.Running() || svc.Update.Paused()
 	return unfinished && !svc.Update.IsRollback()
+}
+
+// neverReady reports whether no task of a service has been ready. A task without Debut has followed a ready one, which
+// may be deleted by now.
+func neverReady(tasks []*api.Task) bool {
+	return !slices.ContainsFunc(tasks, func(t *api.Task) bool { return !t.Debut || !t.ReadySince.IsZero() })
 }
 
 // servedClients reports whether a service has listened for clients. The newest task that knows decides. A task that

@@ -18,7 +18,8 @@ func endedTask(version api.Index, listens api.ListenScope) *api.Task {
 	}
 }
 
-// Only an update's tasks must be reachable, and only if the service has served clients. The service has version 3.
+// Only an update's tasks must be reachable, and only if the service has served clients. A service that has never
+// been ready has its debut instead. The service has version 3.
 func TestMustBeReachable(t *testing.T) {
 	served, shy, unknown := endedTask(1, api.ListensForClients), endedTask(2, api.ListensOnLoopback), endedTask(2, "")
 	refused := func(version api.Index) *api.Task {
@@ -26,32 +27,50 @@ func TestMustBeReachable(t *testing.T) {
 		task.MustBeReachable, task.ReadySince = true, time.Time{}
 		return task
 	}
+	held, opened := endedTask(2, api.ListensOnLoopback), endedTask(3, api.ListensForClients)
+	held.Debut = true
+	held.ReadySince = time.Time{}
+	opened.Debut = true
+	crashed := endedTask(3, "")
+	crashed.ReadySince = time.Time{}
 	for name, tt := range map[string]struct {
 		update  api.UpdateState
 		earlier []*api.Task // oldest first
 		network api.NetworkMode
 		sidecar bool
+		inward  bool // the service has no published port
 		want    bool
+		debut   bool
 	}{
 		"an update":                         {update: api.UpdateRunning, earlier: []*api.Task{served}, want: true},
 		"after a version that never served": {update: api.UpdateRunning, earlier: []*api.Task{served, unknown}, want: true},
 		"a retry in a paused update":        {update: api.UpdatePaused, earlier: []*api.Task{refused(3)}, want: true},
 		"a second bad version":              {update: api.UpdateRunning, earlier: []*api.Task{refused(2)}, want: true},
 
-		"a first deploy":           {},
-		"healing":                  {update: api.UpdateCompleted, earlier: []*api.Task{served}},
-		"healing during an update": {update: api.UpdateRunning, earlier: []*api.Task{served, endedTask(3, api.ListensForClients)}},
-		"a rollback":               {update: api.RollbackRunning, earlier: []*api.Task{served}},
-		"on loopback before":       {update: api.UpdateRunning, earlier: []*api.Task{served, shy}},
-		"a task of an older node":  {update: api.UpdateRunning, earlier: []*api.Task{unknown}},
-		"the host's network":       {update: api.UpdateRunning, earlier: []*api.Task{served}, network: api.NetworkHost},
-		"with a sidecar":           {update: api.UpdateRunning, earlier: []*api.Task{served}, sidecar: true},
+		"a first deploy":                   {debut: true},
+		"after a first deploy on loopback": {update: api.UpdateRunning, earlier: []*api.Task{held}, debut: true},
+
+		"a first deploy without ports":  {inward: true},
+		"a first deploy with a sidecar": {sidecar: true},
+		"healing after a first deploy":  {earlier: []*api.Task{opened}},
+		"healing after many crashes":    {earlier: []*api.Task{crashed}},
+		"healing on loopback":           {earlier: []*api.Task{shy}},
+		"healing":                       {update: api.UpdateCompleted, earlier: []*api.Task{served}},
+		"healing during an update":      {update: api.UpdateRunning, earlier: []*api.Task{served, endedTask(3, api.ListensForClients)}},
+		"a rollback":                    {update: api.RollbackRunning, earlier: []*api.Task{served}},
+		"on loopback before":            {update: api.UpdateRunning, earlier: []*api.Task{served, shy}},
+		"a task of an older node":       {update: api.UpdateRunning, earlier: []*api.Task{unknown}},
+		"the host's network":            {update: api.UpdateRunning, earlier: []*api.Task{served}, network: api.NetworkHost},
+		"with a sidecar":                {update: api.UpdateRunning, earlier: []*api.Task{served}, sidecar: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			now := time.Now()
 			svc := &api.Service{ID: "web", SpecVersion: 3, Spec: api.ServiceSpec{
 				Name: "web", Mode: api.ModeReplicated, Replicas: 1, Task: api.TaskSpec{Image: "v3", NetworkMode: tt.network},
 			}}
+			if !tt.inward {
+				svc.Spec.Ports = []api.Port{{Protocol: api.TCP, Target: 80, Published: 8080}}
+			}
 			if tt.update != "" {
 				svc.Update = &api.UpdateStatus{State: tt.update, StartedAt: now, Since: now}
 			}
@@ -67,8 +86,8 @@ func TestMustBeReachable(t *testing.T) {
 			snap := (&api.Snapshot{}).With(state)
 			planned := new(Planner).Plan(orchestrator.Input{Snapshot: snap, Now: now, NewID: func() api.TaskID { return "new" }})
 			created := snap.With(planned.Changes).Tasks["new"]
-			if created == nil || created.MustBeReachable != tt.want {
-				t.Errorf("created %+v; want MustBeReachable %v", created, tt.want)
+			if created == nil || created.MustBeReachable != tt.want || created.Debut != tt.debut {
+				t.Errorf("created %+v; want MustBeReachable %v, Debut %v", created, tt.want, tt.debut)
 			}
 		})
 	}

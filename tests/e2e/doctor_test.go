@@ -102,7 +102,16 @@ func testNoAnswer(t *testing.T, d *desk) {
 
 // testOnlyLoopback publishes the port of a server that listens on 127.0.0.1, and follows the advice of orch doctor.
 func testOnlyLoopback(t *testing.T, d *desk) {
+	const why = "it listens only on 127.0.0.1:8080, where no client can reach it: make it listen on 0.0.0.0"
+	d.fail(t, []string{why}, "deploy", "shy")
+	d.fail(t, []string{why}, "deploy", "shy") // a retry of the pipeline
+	d.env = append(d.env, "LISTEN=0.0.0.0")
 	d.do(t, nil, "deploy", "shy")
+	d.do(t, nil, "stack", "rm", "shy")
+
+	d.env = append(d.env, "LISTEN=127.0.0.1")
+	d.do(t, nil, "deploy", "-c", "compose.yaml", "-c", "unpublished.yaml", "shy")
+	d.do(t, nil, "deploy", "shy") // a task that is ready stays so
 	task := d.mustServe(t, "shy_web")[0]
 	d.awaitFaults(t, "n1", "tasks", "shy_web",
 		finding{task.NodeName, doctor.Warn, "shy_web.1 refuses the clients of port 8080: it listens only on 127.0.0.1", "listen on 0.0.0.0", "clients-get-no-answer"})

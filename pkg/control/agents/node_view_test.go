@@ -22,4 +22,7 @@ func TestNodeSeesThatItsTaskMustBeReachable(t *testing.T) {
 	if !ownView(&api.Task{MustBeReachable: true}).MustBeReachable {
 		t.Error("the node would let its task listen only on loopback")
 	}
+	if !ownView(&api.Task{Debut: true}).Debut {
+		t.Error("the node would call a service's first task ready on loopback")
+	}
 }
