@@ -41,7 +41,7 @@ func TestPullAlwaysWithoutRegistry(t *testing.T) {
 	if err != nil {
 		t.Fatalf("the plan: %v", err)
 	}
-	if said := strings.Join(plan.Warnings, "\n"); !strings.Contains(said, "a deploy fails unless you give --resolve-image changed") {
+	if said := strings.Join(plan.Warnings, "\n"); !strings.Contains(said, "`orch deploy` fails unless you give --resolve-image changed") {
 		t.Errorf("the plan warns %q", said)
 	}
 
@@ -86,7 +86,6 @@ func TestCommandsWithoutRegistry(t *testing.T) {
 		"scale":            writeOf(api.CallScale, &api.ScaleRequest{Replicas: map[string]int{"blog_web": 3}}),
 		"update":           writeOf(api.CallUpdate, &api.UpdateRequest{Service: "blog_web", AddEnv: []string{"A=b"}}),
 		"update --image":   writeOf(api.CallUpdate, &api.UpdateRequest{Service: "blog_web", Image: "i:1", Resolve: api.ResolveAlways}),
-		"run":              writeOf(api.CallRunTask, &api.RunTaskRequest{Run: api.Run{File: pulledAlways("3")}, Session: api.Session{What: "run"}}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -100,5 +99,33 @@ func TestCommandsWithoutRegistry(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// The tag latest of a registry's image must be fresh in each command that looks it up.
+func TestLatestWithoutRegistry(t *testing.T) {
+	t.Parallel()
+	latest := func(version string) *api.DeployRequest {
+		req := pulledAlways(version)
+		req.Pull = nil
+		req.Services[0].Task.Image = "i:latest"
+		return req
+	}
+	manager := afterRegistryLoss(t, latest("1"))
+	before := manager.Replica.Snapshot().ServiceByName("blog_web").Spec
+	for name, command := range map[string]write{
+		"deploy":         writeOf(api.CallDeploy, latest("2")),
+		"update --image": writeOf(api.CallUpdate, &api.UpdateRequest{Service: "blog_web", Image: "i:latest", Resolve: api.ResolveAlways}),
+		"run":            writeOf(api.CallRunTask, &api.RunTaskRequest{Run: api.Run{File: latest("2")}, Session: api.Session{What: "run"}}),
+	} {
+		if _, err := command.send(deadline(t), manager); err == nil || !strings.Contains(err.Error(), "--resolve-image changed") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if diff := cmp.Diff(before, manager.Replica.Snapshot().ServiceByName("blog_web").Spec); diff != "" {
+		t.Errorf("the service has changed (-before +after):\n%s", diff)
+	}
+	if warnings, err := manager.Services.CheckDeploy(deadline(t), latest("2")); err != nil || len(warnings) != 1 {
+		t.Errorf("a change through Docker's API: warnings %q: %v", warnings, err)
 	}
 }

@@ -89,7 +89,7 @@ type imageLookup struct {
 	pin              api.ImagePin
 	warning, problem string
 	badLogin         bool // the problem is a refused login
-	unreachable      bool // the problem is a registry that no node can ask
+	stale            bool // the problem is an image that must be fresh
 	// silence says what is used because the registry has not answered with an image, and why it has not.
 	silence string
 }

@@ -50,18 +50,18 @@ func TestImageSources(t *testing.T) {
 		{"built on a node", ruleNew, "", api.ImagePin{}, []imageAnswer{absent, has(n2, "id1", early)}, nil, api.ImagePin{ID: "id1"}, ""},
 		{"all nodes pulled it", ruleNew, "", api.ImagePin{}, []imageAnswer{has(n1, "id1", early, "d1"), has(n2, "id1", early, "d1")}, nil, api.ImagePin{ID: "id1", Digest: "d1"}, ""},
 		{"two nodes built different ones", ruleNew, "", api.ImagePin{}, []imageAnswer{has(n1, "id1", late), has(n2, "id2", early)}, nil,
-			api.ImagePin{ID: "id1"}, "image i differs between nodes: using the newest, from n1"},
+			api.ImagePin{ID: "id1"}, "image i:1 differs between nodes: using the newest, from n1"},
 		{"only the registry has it", ruleNew, "", api.ImagePin{}, []imageAnswer{absent}, answers("d1"), api.ImagePin{Digest: "d1"}, ""},
 		{"engines have different IDs for it", ruleNew, "", api.ImagePin{}, []imageAnswer{has(n1, "id1", early, "d1"), has(n2, "id2", early, "d2", "d1")}, nil, api.ImagePin{ID: "id1", Digest: "d1"}, ""},
-		{"nobody has it", ruleNew, "", api.ImagePin{}, []imageAnswer{absent}, silent, api.ImagePin{}, "image i: no node has it, and none can pull it (n1: no route)"},
+		{"nobody has it", ruleNew, "", api.ImagePin{}, []imageAnswer{absent}, silent, api.ImagePin{}, "image i:1: no node has it, and none can pull it (n1: no route)"},
 		{"a worker alone has it", ruleNew, "", api.ImagePin{}, []imageAnswer{absent, has(worker, "id9", late, "d1")}, silent, api.ImagePin{ID: "id9", Digest: "d1"}, ""},
 		{"a worker and a manager have different ones", ruleNew, "", api.ImagePin{}, []imageAnswer{has(worker, "id9", late), has(n1, "id1", early)}, nil,
-			api.ImagePin{ID: "id1"}, "image i differs between nodes: using the newest of a manager, from n1"},
+			api.ImagePin{ID: "id1"}, "image i:1 differs between nodes: using the newest of a manager, from n1"},
 		{"a worker claims to have the registry's image", ruleNew, "", api.ImagePin{}, []imageAnswer{absent, has(worker, "id9", late, "d1")}, answers("d1"), api.ImagePin{Digest: "d1"}, ""},
 
 		{"built anew beside the command", ruleNewest, "1", api.ImagePin{ID: "id1"}, []imageAnswer{has(n1, "id2", late), has(n2, "id1", early)}, nil, api.ImagePin{ID: "id2"}, ""},
 		{"an older one beside the command", ruleNewest, "1", api.ImagePin{ID: "id2"}, []imageAnswer{has(n1, "id1", early), has(n2, "id2", late)}, nil,
-			api.ImagePin{ID: "id1"}, "image i differs between nodes: using that of n1, where this command runs; n2 has a newer one"},
+			api.ImagePin{ID: "id1"}, "image i:1 differs between nodes: using that of n1, where this command runs; n2 has a newer one"},
 		{"an old copy beside the command", ruleNewest, "1", api.ImagePin{ID: "id2"}, []imageAnswer{copied(has(n1, "id1", early)), has(n2, "id2", late)}, silent, api.ImagePin{ID: "id2"}, ""},
 		{"old copies, and its builder is away", ruleNewest, "1", api.ImagePin{ID: "id2"}, []imageAnswer{copied(has(n1, "id1", early))}, silent, api.ImagePin{ID: "id2"}, ""},
 		{"built anew elsewhere", ruleNewest, "", api.ImagePin{ID: "id1"}, []imageAnswer{has(n1, "id2", late), copied(has(n2, "id1", early))}, silent, api.ImagePin{ID: "id2"}, ""},
@@ -70,19 +70,19 @@ func TestImageSources(t *testing.T) {
 		{"the registry has the same under its second digest", ruleNewest, "1", api.ImagePin{ID: "id1", Digest: "d1"}, []imageAnswer{has(n1, "id1", early, "d1", "d2")}, answers("d2"),
 			api.ImagePin{ID: "id1", Digest: "d1"}, ""},
 		{"the registry is away", ruleNewest, "1", api.ImagePin{Digest: "d2"}, []imageAnswer{has(n1, "id1", early, "d1")}, silent,
-			api.ImagePin{Digest: "d2"}, "image i: no registry provided it, so the deployed one stays; the one on n1 seems older: give it another tag to deploy it (n1: no route)"},
+			api.ImagePin{Digest: "d2"}, "image i:1: no registry provided it, so the deployed one stays; the one on n1 seems older: give it another tag to deploy it (n1: no route)"},
 		{"the registry is away, and no node has the name", ruleNewest, "1", api.ImagePin{Digest: "d2"}, []imageAnswer{absent}, silent,
-			api.ImagePin{Digest: "d2"}, "image i: no registry provided it, so the deployed one stays (n1: no route)"},
+			api.ImagePin{Digest: "d2"}, "image i:1: no registry provided it, so the deployed one stays (n1: no route)"},
 		{"the registry is away, and another manager has an old build", ruleNewest, "1", api.ImagePin{Digest: "d2"}, []imageAnswer{absent, has(n2, "id1", early)}, silent,
-			api.ImagePin{Digest: "d2"}, "image i: no registry provided it, so the deployed one stays; the one on n2 seems older: give it another tag to deploy it (n1: no route)"},
+			api.ImagePin{Digest: "d2"}, "image i:1: no registry provided it, so the deployed one stays; the one on n2 seems older: give it another tag to deploy it (n1: no route)"},
 		{"the registry is away, and another manager has a new build", ruleNewest, "1", api.ImagePin{Digest: "d2"}, []imageAnswer{absent, has(n2, "id3", late)}, silent,
-			api.ImagePin{ID: "id3"}, "image i: no registry provided it, so the one on n2 is used (n1: no route)"},
+			api.ImagePin{ID: "id3"}, "image i:1: no registry provided it, so the one on n2 is used (n1: no route)"},
 		{"the registry is away on the first deploy", ruleNewest, "1", api.ImagePin{}, []imageAnswer{has(n1, "id1", early, "d1")}, silent,
-			api.ImagePin{ID: "id1", Digest: "d1"}, "image i: no registry provided it, so the one on n1 is used (n1: no route)"},
+			api.ImagePin{ID: "id1", Digest: "d1"}, "image i:1: no registry provided it, so the one on n1 is used (n1: no route)"},
 		{"containerd gives a digest to a build", ruleNewest, "1", api.ImagePin{ID: "id1", Digest: "d1"}, []imageAnswer{has(n1, "id2", late, "d2"), copied(has(n2, "id1", early, "d1"))}, silent,
-			api.ImagePin{ID: "id2", Digest: "d2"}, "image i: no registry provided it, so the one on n1 is used (n1: no route)"},
+			api.ImagePin{ID: "id2", Digest: "d2"}, "image i:1: no registry provided it, so the one on n1 is used (n1: no route)"},
 		{"containerd gives a digest to another manager's build", ruleNewest, "", api.ImagePin{ID: "id1", Digest: "d1"}, []imageAnswer{has(n1, "id1", early, "d1"), has(n2, "id2", late, "d2")}, silent,
-			api.ImagePin{ID: "id2", Digest: "d2"}, "image i: no registry provided it, so the one on n2 is used (n1: no route)image i differs between nodes: using the newest, from n2"},
+			api.ImagePin{ID: "id2", Digest: "d2"}, "image i:1: no registry provided it, so the one on n2 is used (n1: no route)image i:1 differs between nodes: using the newest, from n2"},
 		{"pushed after the last deploy", ruleNewest, "1", api.ImagePin{ID: "id1", Platform: linux}, []imageAnswer{has(n1, "id1", early, "d1")}, answers("d1"), api.ImagePin{ID: "id1", Platform: linux}, ""},
 
 		{"after an upgrade, an old copy beside the command", ruleNewest, "2", api.ImagePin{ID: "id2"}, []imageAnswer{unsure(has(n1, "id2", late)), unsure(has(n2, "id1", early))}, silent, api.ImagePin{ID: "id2"}, ""},
@@ -93,18 +93,18 @@ func TestImageSources(t *testing.T) {
 		{"after an upgrade, missing", ruleMissing, "2", api.ImagePin{ID: "id2"}, []imageAnswer{unsure(has(n2, "id1", early))}, nil, api.ImagePin{ID: "id2"}, ""},
 
 		{"always, built anew but not pushed", rulePull, "1", api.ImagePin{ID: "id1"}, []imageAnswer{has(n1, "id2", late)}, silent,
-			api.ImagePin{ID: "id2"}, "image i: no registry provided it, so the one on n1 is used (n1: no route)"},
+			api.ImagePin{ID: "id2"}, "image i:1: no registry provided it, so the one on n1 is used (n1: no route)"},
 		{"always, the registry is away, and an old build is here", rulePull, "1", api.ImagePin{Digest: "d2"}, []imageAnswer{has(n1, "id1", early)}, silent,
-			api.ImagePin{Digest: "d2"}, "image i: no registry provided it, so the deployed one stays; the one on n1 seems older: give it another tag to deploy it (n1: no route)"},
+			api.ImagePin{Digest: "d2"}, "image i:1: no registry provided it, so the deployed one stays; the one on n1 seems older: give it another tag to deploy it (n1: no route)"},
 		{"always, and the registry has another", rulePull, "1", api.ImagePin{ID: "id1"}, []imageAnswer{has(n1, "id2", late)}, answers("d1"), api.ImagePin{Digest: "d1"}, ""},
 		{"missing, and it is here", ruleMissing, "1", api.ImagePin{Digest: "d2"}, []imageAnswer{has(n1, "id1", early, "d1")}, nil, api.ImagePin{ID: "id1", Digest: "d1"}, ""},
 		{"missing, and tasks run it", ruleMissing, "1", api.ImagePin{Digest: "d2"}, []imageAnswer{absent}, nil, api.ImagePin{Digest: "d2"}, ""},
 		{"missing everywhere", ruleMissing, "1", api.ImagePin{}, []imageAnswer{absent}, answers("d1"), api.ImagePin{Digest: "d1"}, ""},
 		{"never pulled", ruleNever, "", api.ImagePin{}, []imageAnswer{has(n1, "id1", early, "d1")}, nil, api.ImagePin{ID: "id1"}, ""},
-		{"never pulled, and missing", ruleNever, "", api.ImagePin{}, []imageAnswer{absent}, nil, api.ImagePin{}, "image i: no node has it, and its pull_policy is never: build or pull it on a manager first"},
+		{"never pulled, and missing", ruleNever, "", api.ImagePin{}, []imageAnswer{absent}, nil, api.ImagePin{}, "image i:1: no node has it, and its pull_policy is never: build or pull it on a manager first"},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			l := &imageLookup{lookupKey: lookupKey{image: "i", rule: tt.rule, deployed: tt.deployed}, beside: tt.beside, nodes: tt.here, since: between}
+			l := &imageLookup{lookupKey: lookupKey{image: "i:1", rule: tt.rule, deployed: tt.deployed}, beside: tt.beside, nodes: tt.here, since: between}
 			l.settle(func() []imageAnswer {
 				if tt.registry == nil {
 					t.Error("the registry was asked")
@@ -133,10 +133,10 @@ func TestImageOfKnownContent(t *testing.T) {
 // A wrong login neither passes for a deploy nor replaces the stored one. If the stored one has expired, the image stays.
 func TestRefusedLogin(t *testing.T) {
 	for login, want := range map[bool]string{
-		true:  "image i: no node can pull it (n1: refused)",
+		true:  "image i:1: no node can pull it (n1: refused)",
 		false: "no registry provided it, so the deployed one stays (n1: refused)",
 	} {
-		l := &imageLookup{lookupKey: lookupKey{image: "i", rule: ruleNewest, deployed: api.ImagePin{Digest: "d1"}}, login: login}
+		l := &imageLookup{lookupKey: lookupKey{image: "i:1", rule: ruleNewest, deployed: api.ImagePin{Digest: "d1"}}, login: login}
 		l.settle(func() []imageAnswer {
 			return []imageAnswer{{&api.Node{Hostname: "n1"}, api.ImageStatus{LoginRefused: true, Reason: "refused"}}}
 		})

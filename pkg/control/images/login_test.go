@@ -23,7 +23,7 @@ func TestLoginsAndPolicies(t *testing.T) {
 		"always":                         {always, login, refused, fails},
 		"always, an older node":          {always, login, private, fails},
 		"always, an older node gets 403": {always, login, webPage, fails},
-		"always, without a login":        {always, nil, private, warns},
+		"always, without a login":        {always, nil, private, fails},
 		"a refresh":                      {lookupKey{rule: rulePull}, login, refused, warns},
 		"no policy":                      {lookupKey{rule: ruleNewest}, login, refused, warns},
 		"missing":                        {lookupKey{rule: ruleMissing}, login, refused, warns},
@@ -34,7 +34,7 @@ func TestLoginsAndPolicies(t *testing.T) {
 		l.settle(func() []imageAnswer { return []imageAnswer{{&api.Node{Hostname: "n1"}, tt.status}} })
 		got := silent
 		switch {
-		case strings.Contains(l.problem, tt.status.Reason) && l.badLogin:
+		case strings.Contains(l.problem, tt.status.Reason):
 			got = fails
 		case strings.Contains(l.silence, tt.status.Reason):
 			got = warns

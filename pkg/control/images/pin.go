@@ -81,10 +81,10 @@ func (s *Server) pinServices(ctx context.Context, req *api.DeployRequest) (Pinne
 // results stores the pins in the request. of has the lookup of each service.
 func results(req *api.DeployRequest, lookups map[lookupKey]*imageLookup, of []*imageLookup) (res Pinned, _ error) {
 	var problems []string
-	var badLogin, unreachable bool
+	var badLogin, stale bool
 	for _, l := range lookups {
 		badLogin = badLogin || l.badLogin
-		unreachable = unreachable || l.unreachable
+		stale = stale || l.stale
 		if l.problem != "" {
 			problems = append(problems, l.problem)
 		}
@@ -105,8 +105,8 @@ func results(req *api.DeployRequest, lookups map[lookupKey]*imageLookup, of []*i
 		}
 	}
 	slices.Sort(problems)
-	if unreachable {
-		problems = append(problems, unreachableAdvice)
+	if stale {
+		problems = append(problems, staleAdvice)
 	}
 	slices.Sort(res.Warnings)
 	res.Warnings = slices.Compact(res.Warnings)

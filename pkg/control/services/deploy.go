@@ -6,6 +6,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/control/images"
 	"github.com/orch-dev/orch/pkg/feature"
 )
 
@@ -26,7 +27,7 @@ func (s *Server) Deploy(ctx context.Context, req *api.DeployRequest) (*api.Deplo
 
 // CheckDeploy asks the nodes whether they can run a request that the cluster has made itself.
 func (s *Server) CheckDeploy(ctx context.Context, req *api.DeployRequest) (warnings []string, err error) {
-	p, _, err := s.askNodesFor(ctx, req)
+	p, _, err := s.askNodesFor(images.TolerateOutages(ctx), req)
 	return p.warnings, err
 }
 

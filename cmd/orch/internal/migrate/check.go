@@ -54,9 +54,14 @@ func (m *migration) request(stack *planner.Stack) (*api.DeployRequest, error) {
 	}
 	req := project.Request()
 	req.Resolve, req.Homes, req.Message = api.ResolveAlways, stack.Homes(), "moved from Docker Swarm"
+	req.Pull = map[string]api.Pull{}
 	for _, s := range stack.Services {
-		task := &req.Services[slices.IndexFunc(req.Services, func(spec api.ServiceSpec) bool { return spec.Alias == s.Key })].Task
+		spec := &req.Services[slices.IndexFunc(req.Services, func(spec api.ServiceSpec) bool { return spec.Alias == s.Key })]
+		task := &spec.Task
 		task.Pin.ID = s.Image
+		if s.Image == "" && !strings.Contains(task.Image, "@") { // a registry's outage must not fail a move that has begun
+			req.Pull[spec.Name] = api.Pull{Policy: api.PullMissing}
+		}
 		if task.RegistryAuth, err = m.credentials(task.Image); err != nil {
 			return nil, err
 		}
