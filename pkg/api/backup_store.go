@@ -56,6 +56,7 @@ type StoreResponse struct {
 	Key      string   `json:"key"`
 	Existed  bool     `json:"existed,omitempty"`  // the repository was not created now
 	Imported int      `json:"imported,omitempty"` // backups that were found in it
+	Unusable []string `json:"unusable,omitempty"` // hostnames of the nodes that cannot use the store; Warnings says why
 	Warnings []string `json:"warnings,omitempty"`
 }
 

@@ -82,6 +82,8 @@ type BlockResponse struct {
 	Index    Index    `json:"index"`
 	Changed  int      `json:"changed"`
 	Warnings []string `json:"warnings,omitempty"`
+	// StillBlocked is set if a wider range or a list blocks a client of a removal. Warnings says which.
+	StillBlocked bool `json:"stillBlocked,omitempty"`
 }
 
 // BlockList has all blocks, sorted by address.

@@ -156,7 +156,8 @@ type Progress struct {
 	Total int64  `json:"total,omitempty"` // 0: unknown
 }
 
-// BackupProgress is a response of a running backup. The last one has the backups.
+// BackupProgress is a response of a running backup. The last one has the backups. An error follows it if they
+// lack data that they should have.
 type BackupProgress struct {
 	Progress
 	Backups  []VolumeBackup `json:"backups,omitempty"`

@@ -38,6 +38,8 @@ func TestEmptyBackup(t *testing.T) {
 
 	mustDo(t, os.Remove(photo))
 	a.do(t, []string{"The last backup with files is of"}, "volume", "backup", "new_uploads")
+	a.fail(t, []string{"its last backup is empty"}, "volume", "verify", "new_uploads")
+	a.fail(t, []string{"an earlier one has files"}, "volume", "restore", "new_uploads")
 	a.do(t, []string{"until files return"}, "volume", "backups", "new_uploads")
 	advice := regexp.MustCompile("`orch (volume restore [^`]+)`").FindStringSubmatch(doctor())
 	if advice == nil {

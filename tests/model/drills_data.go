@@ -153,9 +153,12 @@ var dataDrills = []drill{
 		d.data.noFiles = true
 		d.mustSay(d.must("volume backup bank_data"), "is empty")
 		d.data.noFiles = false
-		for _, command := range []string{"volume verify bank_data", "volume ls", "volume backups bank_data", "volume restore bank_data --plan", "risks"} {
+		for _, command := range []string{"volume ls", "volume backups bank_data", "risks"} {
 			d.mustSay(d.orch("%s", command), "empty")
 		}
+		d.mustFail("its last backup is empty", "volume verify bank_data")
+		d.mustFail("an earlier one has files", "volume restore bank_data")
+		d.mustFail("an earlier one has files", "volume restore bank_data --plan")
 		d.followCommand("orch volume restore")
 		d.expectRunning("bank_db", "db:1")
 	}},

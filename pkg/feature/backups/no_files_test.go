@@ -76,6 +76,14 @@ func TestWhenAnEmptyBackupIsAProblem(t *testing.T) {
 			if p := c.emptyProblem(); (p != nil) != test.isProblem {
 				t.Errorf("the problem is %+v", p)
 			}
+			newest := c.listed()[len(c.listed())-1:]
+			if err := newCatalog(c.snap()).checkTested(newest, c.now); (err != nil) != test.isProblem {
+				t.Errorf("its test restore: %v", err)
+			}
+			lacksDatabase := test.isProblem && !test.hadFiles && newest[0].IsEmpty()
+			if err := newCatalog(c.snap()).checkTaken("shop_data", newest, c.now); (err != nil) != lacksDatabase {
+				t.Errorf("the command that takes it: %v", err)
+			}
 			entries, err := newCatalog(c.snap()).entries([]string{"shop_data"}, c.now)
 			c.must(err)
 			if e := entries[0]; e.BackupEmpty != (test.file != dumpedElsewhere) || (e.Problem != "") != test.isProblem {
@@ -156,10 +164,19 @@ func TestLastBackupWithFilesOutlastsTheirReturn(t *testing.T) {
 func TestRestoreOfAnEmptyBackup(t *testing.T) {
 	c := emptiedCluster(t, keptForThreeDays)
 	way := fmt.Sprintf("--backup %.12s", c.listed()[1].ID)
-	plan, _, err := prepare(c.snap(), new(request(api.TransferRestore, "")), c.newID(), c.now)
-	c.must(err)
-	if warnings := strings.Join(plan.Warnings, "\n"); !strings.Contains(warnings, "is empty") || !strings.Contains(warnings, way) {
-		t.Errorf("the restore warns: %s", warnings)
+	newest := c.listed()[11]
+	_, _, err := prepare(c.snap(), new(request(api.TransferRestore, "")), c.newID(), c.now)
+	wantRefusal(t, err, way+"` takes the files")
+	wantRefusal(t, err, fmt.Sprintf("--backup %.12s` takes the newest", newest.ID))
+	byID, byTime := request(api.TransferRestore, ""), request(api.TransferRestore, "")
+	byID.Backup = newest.ID
+	byTime.At = c.now
+	for _, req := range []api.TransferRequest{byID, byTime} {
+		plan, _, err := prepare(c.snap(), &req, c.newID(), c.now)
+		c.must(err)
+		if warnings := strings.Join(plan.Warnings, "\n"); !strings.Contains(warnings, "is empty") || !strings.Contains(warnings, way) {
+			t.Errorf("the restore warns: %s", warnings)
+		}
 	}
 	if do := c.emptyProblem().Do; !strings.Contains(do, "`orch volume restore shop_data "+way+"`") {
 		t.Errorf("the advice is: %s", do)
@@ -173,6 +190,45 @@ func TestRestoreOfAnEmptyBackup(t *testing.T) {
 	if c.until(api.TransferDone, req); c.emptyProblem() != nil {
 		t.Error("the problem outlasts the restore")
 	}
+}
+
+func TestWhenAPlainRestoreTakesAnEmptyBackup(t *testing.T) {
+	for name, test := range map[string]struct {
+		file     string
+		hadFiles bool
+		refusal  string
+	}{
+		"it never had files":       {file: keptForThreeDays},
+		"it may be empty":          {file: accepting(keptForThreeDays), hadFiles: true},
+		"a dump of a new database": {file: dumpedElsewhere, hadFiles: true, refusal: "is a dump beside the empty volume"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, test.file)
+			if test.hadFiles {
+				c.backUp("shop_data")
+			}
+			c.noFiles = true
+			c.backUp("shop_data")
+			_, _, err := prepare(c.snap(), new(request(api.TransferRestore, "")), c.newID(), c.now)
+			if test.refusal == "" {
+				c.must(err)
+				return
+			}
+			wantRefusal(t, err, test.refusal)
+		})
+	}
+}
+
+// A backup that has missed one replica's copy is no success. The copy of a former replica does not count.
+func TestBackupWithoutALostCopy(t *testing.T) {
+	c := newCluster(t, oneDatabase)
+	c.scale("shop_db", 2)
+	check := func() error { return newCatalog(c.snap()).checkTaken("shop_data", nil, c.now) }
+	c.must(check())
+	c.setState("n2", api.NodeDown)
+	wantRefusal(t, check(), "the copy of shop_data on n2 was not backed up")
+	c.scale("shop_db", 1)
+	c.must(check())
 }
 
 // A database beside an empty volume starts anew with its task. Its later dumps must not push out the one with the data.

@@ -339,7 +339,7 @@ func (p *preparation) useOld(v *api.TransferVolume) error {
 func (p *preparation) restore(v *api.TransferVolume, one *volumeCopy) error {
 	chosen, err := p.chooseBackup(one)
 	if err == nil {
-		err = p.checkFits(v.Name, chosen)
+		err = cmp.Or(p.checkFits(v.Name, chosen), p.checkHasFiles(one, chosen))
 	}
 	if err != nil {
 		return err

@@ -50,7 +50,10 @@ func (s *server) verifyNow(ctx context.Context, req *api.VolumeRequest, send fun
 		c := newCatalog(s.Replica.Snapshot())
 		result.Warnings = slices.Concat(result.Warnings, c.formatWarnings(req.Volume, newest[key]), c.contentWarnings(newest[key]))
 	}
-	return send(result)
+	if err := send(result); err != nil {
+		return err
+	}
+	return newCatalog(s.Replica.Snapshot()).checkTested(result.Backups, s.Now())
 }
 
 // testAttempts limits how often `orch volume verify` starts one test.

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,14 +24,13 @@ func newBackupCommand(c *cli.Daemon) *cobra.Command {
 	var store string
 	taken := make(map[string]bool) // a backup takes other volumes along
 	cmd := cli.NewEachCommand("backup VOLUME...", "Back up volumes now", volumeNames, func(cmd *cobra.Command, volume string) (string, error) {
-		if taken[volume] || cmd.Context().Err() != nil {
+		if taken[volume] {
 			return "", nil
 		}
 		backups, err := runWork(cmd, c, api.CallBackUpVolume, &api.BackUpRequest{Volume: volume, Store: store})
 		if errors.Is(err, errCutShort) {
 			return "", fmt.Errorf("the backup of %s was %w\nIt counts only if `orch volume backups %[1]s` lists it. Otherwise run the command again", volume, err)
 		}
-		var lines []string
 		for _, b := range backups {
 			taken[b.Volume] = true
 			line := fmt.Sprintf("%s: backup %s of %s is in %s (%s from %s, %s, %s added", b.Volume, humanize.ShortID(b.ID), timeOf(&b), b.Store,
@@ -40,9 +38,9 @@ func newBackupCommand(c *cli.Daemon) *cobra.Command {
 			if b.Pause > 0 {
 				line += ", paused for " + pauseOf(&b)
 			}
-			lines = append(lines, line+")")
+			fmt.Fprintln(cmd.OutOrStdout(), line+")")
 		}
-		return strings.Join(lines, "\n"), err
+		return "", err
 	})
 	cmd.Long = `Back up volumes now. If other volumes of the same services have x-orch.backup, they are taken at the
 same moment. A backup has a dump if x-orch.backup says so. Otherwise it has the volume's files, and
@@ -55,22 +53,18 @@ the tasks that write to them are paused briefly.`
 
 func newVerifyCommand(c *cli.Daemon) *cobra.Command {
 	cmd := cli.NewEachCommand("verify VOLUME...", "Test whether the newest backups of volumes can be restored", volumeNames, func(cmd *cobra.Command, volume string) (string, error) {
-		if cmd.Context().Err() != nil {
-			return "", nil
-		}
 		backups, err := runWork(cmd, c, api.CallVerifyBackup, &api.VolumeRequest{Volume: volume})
 		if errors.Is(err, errCutShort) {
 			return "", fmt.Errorf("the test restore of %s was %w\nThat says nothing about the backup. Run the command again", volume, err)
 		}
-		var lines []string
 		for _, b := range backups {
 			line := fmt.Sprintf("%s: backup %s of %s can be restored", b.Volume, humanize.ShortID(b.ID), timeOf(&b))
 			if b.IsEmpty() {
 				line += ", but it is empty"
 			}
-			lines = append(lines, line)
+			fmt.Fprintln(cmd.OutOrStdout(), line)
 		}
-		return strings.Join(lines, "\n"), err
+		return "", err
 	})
 	cmd.Long = `Restore the newest backup of each volume into a scratch volume, check it, and remove the scratch
 volume. A dump is loaded by a temporary task. The volume and its services are not touched.
@@ -86,6 +80,7 @@ var errCutShort = errors.New("cut short")
 const cancelTimeout = 5 * time.Second
 
 // runWork shows the progress of a backup or a test restore, and returns the backups of its last response.
+// They come with an error if the leader finds that they lack data.
 func runWork[Req any](cmd *cobra.Command, c *cli.Daemon, call api.StreamCall[Req, api.BackupProgress], req *Req) (backups []api.VolumeBackup, _ error) {
 	client, err := c.Client()
 	if err != nil {
@@ -101,6 +96,8 @@ func runWork[Req any](cmd *cobra.Command, c *cli.Daemon, call api.StreamCall[Req
 	progress.end()
 	cli.PrintWarnings(cmd, warnings)
 	switch {
+	case len(backups) > 0 && retry.Refused(err):
+		return backups, err
 	case len(backups) > 0:
 		return backups, nil
 	case cmd.Context().Err() != nil:

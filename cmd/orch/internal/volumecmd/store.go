@@ -186,6 +186,9 @@ func newStoreUpdateCommand(c *cli.Daemon) *cobra.Command {
 			}
 			cli.PrintWarnings(cmd, res.Warnings)
 			fmt.Fprintf(cmd.OutOrStdout(), "Updated store %s.\n", args[0])
+			if test && len(res.Unusable) > 0 {
+				return fmt.Errorf("the test of store %s has failed on %s: fix the cause above, and repeat it", args[0], strings.Join(res.Unusable, ", "))
+			}
 			return nil
 		},
 	}
