@@ -75,7 +75,7 @@ func (r rulesLab) lists(t *testing.T) {
 		return differs(http.StatusForbidden, r.status(t, trustedProxy, "n1", "web.test", behindProxy))
 	})
 	r.do(t, []string{"it leaves the list geo"}, "net", "blocks", "--filter", "address=198.51.100.128")
-	r.do(t, []string{"stays blocked by the list geo"}, "net", "unblock", stranger4)
+	r.fail(t, []string{"stays blocked by the list geo"}, "net", "unblock", stranger4)
 
 	r.setList(t, "geo", "--block=false")
 	r.from(stranger4).awaitAnswers(t, true, r.entries(stranger4, openPort, 80)...)

@@ -185,5 +185,5 @@ func retryCertificate(s *step) {
 	if svc := s.serviceWhere(func(svc *api.Service) bool { return len(svc.Spec.HTTP) > 0 && !svc.Spec.HTTP[0].Plain }); svc != nil {
 		host = svc.Spec.HTTP[0].Host
 	}
-	s.orch("http retry --timeout 2m %s", host)
+	s.orch("http retry --timeout 1m %s", host)
 }

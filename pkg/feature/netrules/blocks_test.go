@@ -66,8 +66,8 @@ func TestBlocksEnd(t *testing.T) {
 		t.Errorf("after the end: %s", blocked(snap))
 	}
 	res := do(api.BlockRequest{Clients: ranges("203.0.113.9"), Remove: true}, 0)
-	if diff := cmp.Diff([]string{"203.0.113.9 stays blocked as a part of 203.0.113.0/24: unblock that range"}, res.Warnings); diff != "" {
-		t.Errorf("(-want +got):\n%s", diff)
+	if diff := cmp.Diff([]string{"203.0.113.9 stays blocked as a part of 203.0.113.0/24: unblock that range"}, res.Warnings); diff != "" || !res.StillBlocked {
+		t.Errorf("still blocked: %v (-want +got):\n%s", res.StillBlocked, diff)
 	}
 	if do(api.BlockRequest{Clients: ranges("203.0.113.0/24"), Remove: true}, 1); len(snap.Records) > 0 {
 		t.Errorf("records are left: %v", snap.Records)

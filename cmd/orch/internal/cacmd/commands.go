@@ -15,6 +15,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/httpcmd"
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
+	"github.com/orch-dev/orch/cmd/orch/internal/lists"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
 	"github.com/orch-dev/orch/pkg/api"
 )
@@ -133,10 +134,14 @@ let it sign the next authority's name and key, and give that certificate with --
 			if detach {
 				return nil
 			}
-			if err := awaitRotation(cmd, c); err != nil || !status.Urgent {
+			ended, err := awaitRotation(cmd, c)
+			if err == nil && status.Urgent {
+				err = c.KeepAccess(cmd) // the new access no longer trusts the old CA
+			}
+			if err != nil {
 				return err
 			}
-			return c.KeepAccess(cmd) // the new access no longer trusts the old CA
+			return checkNoneLockedOut(ended)
 		},
 	}
 	next.Define(cmd)
@@ -160,8 +165,8 @@ func privateNamesWarning(routes []api.RouteEntry) string {
 	return fmt.Sprintf("warning: the CA of %s is replaced too: afterwards, give their clients the new one from `orch ca --http`\n", strings.Join(slices.Compact(names), ", "))
 }
 
-// awaitRotation shows progress until only nodes that are down, and users, have not renewed.
-func awaitRotation(cmd *cobra.Command, c *cli.Daemon) error {
+// awaitRotation shows progress until only nodes that are down, and users, have not renewed. It returns the last status.
+func awaitRotation(cmd *cobra.Command, c *cli.Daemon) (*api.AuthorityStatus, error) {
 	var status *api.AuthorityStatus
 	err := cli.FollowAnswer(cmd, c, api.CallAuthority, &api.Empty{}, func(s *api.AuthorityStatus) (line string, done bool) {
 		status = s
@@ -175,7 +180,16 @@ func awaitRotation(cmd *cobra.Command, c *cli.Daemon) error {
 	if err == nil && status.Next != nil {
 		printAbsent(cmd.OutOrStdout(), status)
 	}
-	return err
+	return status, err
+}
+
+// checkNoneLockedOut returns an error if the rotation has ended without nodes that were up.
+func checkNoneLockedOut(s *api.AuthorityStatus) error {
+	late := lists.Without(s.Waiting, s.Down)
+	if s.Next != nil || len(late) == 0 {
+		return nil
+	}
+	return fmt.Errorf("these nodes have not renewed in time, and have to leave and join again: %s", strings.Join(late, ", "))
 }
 
 // rotationEnd names the nodes that were down until the end of the grace.
@@ -184,7 +198,7 @@ func rotationEnd(s *api.AuthorityStatus) string {
 		return fmt.Sprintf("the new authority is %s; these nodes were down, and have to leave and join again: %s", authorityID(s.Authority), strings.Join(s.Down, ", "))
 	}
 	if len(s.Waiting) > 0 {
-		return fmt.Sprintf("the new authority is %s; these nodes have not renewed in time, and have to leave and join again: %s", authorityID(s.Authority), strings.Join(s.Waiting, ", "))
+		return "the new authority is " + authorityID(s.Authority)
 	}
 	return "all nodes have certificates of the new authority: " + authorityID(s.Authority)
 }

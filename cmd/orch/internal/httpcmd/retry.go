@@ -19,19 +19,30 @@ accepts five an hour for a name.`,
 		Example: "  orch http retry blog.example.com",
 		Args:    cli.ExactArgs(1, "a host name"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			res, err := cli.Call(cmd, c, api.CallRetryCertificate, &api.RetryRequest{Host: args[0]})
+			res, err := awaitAttempt(cmd, c, args[0])
 			if err != nil {
 				return err
 			}
-			switch about := routeCertificate(&api.RouteEntry{Certificate: res.Certificate}); {
-			case res.Certificate == nil:
-				fmt.Fprintf(cmd.OutOrStdout(), "the attempt for %s goes on: `orch http ls` shows the result\n", args[0])
-			case res.Needless:
+			about := routeCertificate(&api.RouteEntry{Certificate: res.Certificate})
+			if res.Needless {
 				fmt.Fprintf(cmd.OutOrStdout(), "%s has its certificate already: %s\n", args[0], about)
-			default:
+			} else {
 				fmt.Fprintf(cmd.OutOrStdout(), "%s has a new certificate: %s\n", args[0], about)
 			}
 			return nil
 		},
 	})
+}
+
+// awaitAttempt returns a response with a certificate. The leader answers without one if the attempt takes long. A further
+// call then waits for the same attempt.
+func awaitAttempt(cmd *cobra.Command, c *cli.Daemon, host string) (*api.RetryResponse, error) {
+	stop := cli.TellIfSlow(cmd, "waiting for the certificate of "+host+"; the attempt goes on if this command ends")
+	defer stop()
+	for {
+		res, err := cli.Call(cmd, c, api.CallRetryCertificate, &api.RetryRequest{Host: host})
+		if err != nil || res.Certificate != nil {
+			return res, err
+		}
+	}
 }

@@ -117,11 +117,21 @@ func (m *migration) giveBack(r *record) error {
 		err = m.restore(r)
 	}
 	if err != nil {
-		return fmt.Errorf("the return to Swarm is not complete: %w. To continue: orch migrate --back --dir %s %s", err, m.dir, strings.Join(r.Names(), " "))
+		err = fmt.Errorf("the return to Swarm is not complete: %w. To continue: orch migrate --back --dir %s %s", err, m.dir, strings.Join(r.Names(), " "))
+		return errors.Join(err, m.checkPlaces())
 	}
 	m.say("%s: back in Swarm", names(r))
 	m.removeCopies(r)
-	return r.save(returned)
+	return errors.Join(r.save(returned), m.checkPlaces())
+}
+
+// checkPlaces returns an error if a replica has returned without its data. The other services return all the same.
+func (m *migration) checkPlaces() error {
+	if len(m.misplaced) == 0 {
+		return nil
+	}
+	return fmt.Errorf("replicas have returned to Swarm on the nodes of other replicas: %s. See `docker service ps`, and stop them before they write",
+		strings.Join(m.misplaced, "; "))
 }
 
 // removeFromOrch removes the stacks, and waits until their containers have stopped on all nodes.
@@ -227,7 +237,7 @@ func (m *migration) advance(spec *swarm.ServiceSpec) error {
 	})
 }
 
-// isPlaced returns an error until Swarm has chosen a slot's node. It warns if the slot had another node.
+// isPlaced returns an error until Swarm has chosen a slot's node. It records a slot that had another node.
 func (m *migration) isPlaced(s *planner.Service, slot int, at planner.Place) error {
 	tasks, err := m.tasksOf(s.Spec.Name)
 	for _, t := range tasks {
@@ -235,7 +245,7 @@ func (m *migration) isPlaced(s *planner.Service, slot int, at planner.Place) err
 			continue
 		}
 		if t.NodeID != at.SwarmNode {
-			cli.PrintWarnings(m.cmd, []string{fmt.Sprintf("Swarm has put %s.%d on the node of another replica, and not on %s, which has its data", s.Spec.Name, slot, at.Hostname)})
+			m.misplaced = append(m.misplaced, fmt.Sprintf("%s.%d is not on %s, which has its data", s.Spec.Name, slot, at.Hostname))
 		}
 		return nil
 	}

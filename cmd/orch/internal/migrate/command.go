@@ -39,6 +39,9 @@ type migration struct {
 	plan    cli.Plan
 	back    bool
 
+	// misplaced describes the replicas that have returned to Swarm without their data.
+	misplaced []string
+
 	*engines
 }
 

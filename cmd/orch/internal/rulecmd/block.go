@@ -110,6 +110,9 @@ func changeBlocks(cmd *cobra.Command, c *cli.Daemon, req *api.BlockRequest, args
 	default:
 		fmt.Fprintf(out, "%s %s.\n", done, api.ShowClients(req.Clients[0]))
 	}
+	if res.StillBlocked && req.For == 0 { // --within leaves other blocks on purpose
+		return errors.New("a wider range or a list still blocks clients that you have named: see the warning above, and `orch net blocks`")
+	}
 	return nil
 }
 
