@@ -1,14 +1,12 @@
 package control
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature"
 )
 
 // A deploy brings back an older image only if a user has given it the name, and says so.
@@ -196,7 +194,7 @@ func TestUpdateWithExpiredLogin(t *testing.T) {
 	}
 	for policy, fails := range map[api.PullPolicy]bool{api.PullAlways: true, api.PullRefresh: false} {
 		req := &api.DeployRequest{Stack: "blog", Services: []api.ServiceSpec{spec(web.Name)}, Pull: map[string]api.Pull{web.Name: {Policy: policy}}}
-		if _, err := manager.Services.CheckDeploy(ctx, req); errors.As(err, new(feature.RefusedLogin)) != fails || (err != nil) != fails {
+		if _, err := manager.Services.Deploy(ctx, req); (err != nil) != fails || strings.Contains(fmt.Sprint(err), "refused") != fails {
 			t.Errorf("pull_policy %s with the stored login: %v", policy, err)
 		}
 	}

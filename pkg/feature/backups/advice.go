@@ -77,9 +77,12 @@ func (c *catalog) useCommand(one, instead *volumeCopy) string {
 	return afterActivating(c.snap.Nodes[instead.node], command)
 }
 
-// restoreCommand restores a copy from its last backup. A global service's dump can only be loaded on the copy's own node.
+// restoreCommand restores a copy from its last backup with files. A global service's dump can only be loaded on the copy's own node.
 func (c *catalog) restoreCommand(one *volumeCopy, last *api.VolumeBackup) string {
 	command := "orch volume restore " + one.volume + c.fromFlag(one)
+	if earlier := c.rivalOf(last); earlier != nil {
+		command = c.restoreByID(one, earlier)
+	}
 	if one.slot() != 0 || last.Dump == "" {
 		return command
 	}

@@ -3,7 +3,8 @@
 //
 //	catalog.go    the records of pkg/volume, with the services that use each volume
 //	schedule.go   when a backup is due; take.go makes it, and verify.go tests it
-//	no_files.go   backups of volumes without files; empty.go has the volumes that start anew
+//	no_files.go   backups of volumes without files; no_files_refusals.go fails commands for them
+//	empty.go      the volumes that start anew
 //	orders.go     lets work on a node go on while the leader changes
 //	prepare.go    turns a request for a restore or a move into a transfer
 //	transfer.go   runs a transfer; holds.go keeps tasks away meanwhile, and stage.go fills scratch volumes

@@ -13,8 +13,8 @@ import (
 // one is no default either, because the other volumes of the same tasks may go back in time with it.
 func (p *preparation) checkHasFiles(one *volumeCopy, chosen *api.VolumeBackup) error {
 	isSelected := p.req.Backup != "" || !p.req.At.IsZero()
-	earlier := volume.LastWithFiles(p.snap, chosen)
-	if isSelected || earlier == nil || p.acceptsNoFiles(one.volume) {
+	earlier := p.rivalOf(chosen)
+	if isSelected || earlier == nil {
 		return nil
 	}
 	lack := "is empty"
@@ -22,11 +22,19 @@ func (p *preparation) checkHasFiles(one *volumeCopy, chosen *api.VolumeBackup) e
 		lack = "is a dump beside the empty volume"
 	}
 	return api.Errorf(api.CodeConflict, "the newest backup of %s %s, but an earlier one has files. Choose one:\n  `%s` takes the files of %s\n  `%s` takes the newest, of %s",
-		one.volume, lack, p.restoreCommand(one, earlier), dateOf(earlier), p.restoreCommand(one, chosen), dateOf(chosen))
+		one.volume, lack, p.restoreByID(one, earlier), dateOf(earlier), p.restoreByID(one, chosen), dateOf(chosen))
 }
 
-// restoreCommand returns the command that restores a copy from a backup.
-func (c *catalog) restoreCommand(one *volumeCopy, from *api.VolumeBackup) string {
+// rivalOf returns the last backup with files before one that has none, unless the volume may be empty. Otherwise it returns nil.
+func (c *catalog) rivalOf(b *api.VolumeBackup) *api.VolumeBackup {
+	if c.acceptsNoFiles(b.Volume) {
+		return nil
+	}
+	return volume.LastWithFiles(c.snap, b)
+}
+
+// restoreByID returns the command that restores a copy from a backup.
+func (c *catalog) restoreByID(one *volumeCopy, from *api.VolumeBackup) string {
 	return fmt.Sprintf("orch volume restore %s%s --backup %.12s", one.volume, c.fromFlag(one), from.ID)
 }
 

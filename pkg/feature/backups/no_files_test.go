@@ -185,6 +185,9 @@ func TestRestoreOfAnEmptyBackup(t *testing.T) {
 	if why := problems(c.snap(), c.now)[0].Why; !strings.Contains(why, "and empty") || !strings.Contains(why, way) {
 		t.Errorf("the lost volume is described as: %s", why)
 	}
+	if do := problems(c.snap(), c.now)[0].Do; !strings.Contains(do, "`orch volume restore shop_data "+way+"`") {
+		t.Errorf("the advice for the lost volume is: %s", do)
+	}
 	req := request(api.TransferRestore, "")
 	req.Backup = c.listed()[1].ID
 	if c.until(api.TransferDone, req); c.emptyProblem() != nil {

@@ -16,11 +16,11 @@ import (
 
 // A replica that Swarm puts on another node than that of its data fails the return.
 func TestReturnToAnotherNode(t *testing.T) {
-	engine := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		_ = json.NewEncoder(w).Encode([]swarm.Task{{Slot: 1, NodeID: "a"}, {Slot: 2, NodeID: "a"}}) // the client reports a failure
 	}))
-	defer engine.Close()
-	manager, err := client.New(client.WithHost("tcp://" + engine.Listener.Addr().String()))
+	defer server.Close()
+	manager, err := client.New(client.WithHost("tcp://" + server.Listener.Addr().String()))
 	if err != nil {
 		t.Fatal(err)
 	}
