@@ -1,15 +1,14 @@
 package agent
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/internal/crash"
 )
 
 const (
@@ -295,7 +294,7 @@ func (r *taskRunner) causeMayCome(t *api.Task, state api.ContainerState) bool {
 	return state.ExitCode == killed && !state.OOMKilled && t.Spec.Limits.MemoryBytes > 0 && since >= 0 && since < causePatience
 }
 
-// explain says why a task failed, with the end of its output.
+// explain says why a task failed, and quotes its output.
 func (r *taskRunner) explain(ctx context.Context, t *api.Task, state api.ContainerState) string {
 	why := fmt.Sprintf("exited with code %d", state.ExitCode)
 	switch {
@@ -308,14 +307,13 @@ func (r *taskRunner) explain(ctx context.Context, t *api.Task, state api.Contain
 	case state.ExitCode == killed && t.Spec.Limits.MemoryBytes > 0: // a busy engine reports the cause late, or never
 		why += ", perhaps at its memory limit"
 	}
-	var out bytes.Buffer
-	if err := r.agent.Runtime.Logs(ctx, r.id, api.LogOptions{Tail: 5}, &out, &out); err != nil || out.Len() == 0 {
+	var out crash.Output
+	if err := r.agent.Runtime.Logs(ctx, r.id, api.LogOptions{Tail: crash.Lines}, &out, &out); err != nil {
 		return why
 	}
-	const most = 600
-	text := strings.TrimSpace(out.String())
-	if len(text) > most {
-		text = "..." + text[len(text)-most:]
+	text := out.Quote()
+	if text == "" {
+		return why
 	}
 	return why + ": " + text
 }

@@ -110,9 +110,7 @@ const (
 // history keeps its first half and the latest events.
 func (t *Task) Note(at time.Time, what string) {
 	what, _, _ = strings.Cut(what, "\n")
-	if len(what) > eventLength {
-		what = strings.ToValidUTF8(what[:eventLength], "") + "..."
-	}
+	what = Shortened(what, eventLength)
 	kept := t.History
 	if len(kept) >= keptEvents {
 		kept = slices.Delete(slices.Clone(kept), keptEvents/2, len(kept)-keptEvents/2+1)
@@ -245,8 +243,8 @@ func (s TaskState) Before(o TaskState) bool { return s.order() < o.order() }
 // TaskStatus is an agent's report on a task.
 type TaskStatus struct {
 	State TaskState `json:"state"`
-	// Message is the error of a failed or rejected task, for the user. It may include the last
-	// lines of output.
+	// Message is the error of a failed or rejected task, for the user. Its first line has the
+	// cause. Further lines are the task's output.
 	Message     string    `json:"message,omitempty"`
 	ExitCode    int       `json:"exitCode,omitempty"`
 	ContainerID string    `json:"containerID,omitempty"`

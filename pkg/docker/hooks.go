@@ -8,8 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
-	"sync"
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
@@ -19,6 +17,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/atomicfile"
 	"github.com/orch-dev/orch/pkg/docker/internal/dockerd"
+	"github.com/orch-dev/orch/pkg/internal/crash"
 )
 
 // hookRecord is a file in the task's directory. So a daemon that restarts does not repeat the hook.
@@ -93,7 +92,7 @@ func (e *Engine) advanceHook(ctx context.Context, id string) (api.HookState, err
 		case <-out.done:
 		case <-time.After(outputPatience):
 		}
-		state.Output = out.String()
+		state.Output = out.Quote()
 	}
 	return state, nil
 }
@@ -146,30 +145,10 @@ func (r *hookRecord) write(path string) error {
 	return nil
 }
 
-// tailBytes is how much of a hook's output explains its failure.
-const tailBytes = 600
-
-// tail keeps the end of an output.
+// tail is the end of a hook's output.
 type tail struct {
+	crash.Output
 	done chan struct{} // closed when the output has ended
-	mu   sync.Mutex
-	text []byte
-}
-
-func (t *tail) Write(p []byte) (int, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.text = append(t.text, p...)
-	if len(t.text) > tailBytes {
-		t.text = append([]byte("..."), t.text[len(t.text)-tailBytes:]...)
-	}
-	return len(p), nil
-}
-
-func (t *tail) String() string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return strings.TrimSpace(strings.ToValidUTF8(string(t.text), ""))
 }
 
 func (t *tail) ended() bool {

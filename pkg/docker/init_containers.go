@@ -12,6 +12,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/docker/internal/dockerd"
+	"github.com/orch-dev/orch/pkg/internal/crash"
 )
 
 // runInitContainers runs a task's init containers one after the other, and returns the first failure. App
@@ -77,11 +78,11 @@ func (e *Engine) runToEnd(ctx context.Context, t *api.Task, opts client.Containe
 
 // lastWords returns a colon and the end of a container's output, or "" if there is none.
 func (e *Engine) lastWords(ctx context.Context, container string) string {
-	var out tail
-	if e.output(ctx, container, api.LogOptions{Tail: 5}, &out, &out) != nil || out.String() == "" {
+	var out crash.Output
+	if e.output(ctx, container, api.LogOptions{Tail: crash.Lines}, &out, &out) != nil {
 		return ""
 	}
-	return ": " + out.String()
+	return strings.TrimSuffix(": "+out.Quote(), ": ")
 }
 
 // programs returns the containers of a task that run its user's programs: the application and the init containers.

@@ -76,6 +76,7 @@ var rules = map[string]rule{
 	"pkg/reboot":             {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/database", "pkg/find", "pkg/orchestrator", "pkg/volume"}},
 	"pkg/risk":               {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/database", "pkg/find", "pkg/network", "pkg/overview", "pkg/reboot", "pkg/scheduler", "pkg/volume"}},
 	"pkg/internal/migration": {pure: true, ours: []string{"pkg/acme/certs", "pkg/api", "pkg/database", "pkg/feature/notify/news", "pkg/reboot", "pkg/volume"}},
+	"pkg/internal/crash":     {pure: true, ours: []string{"pkg/api", "pkg/plain"}},
 	"pkg/plain":              {pure: true},
 	"pkg/sizing":             {pure: true},
 	// The daemon and the command line share these rules.
@@ -134,7 +135,7 @@ var rules = map[string]rule{
 	"pkg/door/http1": {outside: []string{"golang.org/x/net/http/httpguts"}},
 
 	// The Docker Engine: tasks, images and builds, and what they share.
-	"pkg/docker": {ours: dockerPart("pkg/internal/mounttable", "pkg/docker/images", "pkg/docker/internal/logfiles", "pkg/freezer", "pkg/tree"), outside: []string{"github.com/moby/moby", "github.com/moby/go-archive", "github.com/moby/sys", "github.com/moby/term",
+	"pkg/docker": {ours: dockerPart("pkg/internal/crash", "pkg/internal/mounttable", "pkg/docker/images", "pkg/docker/internal/logfiles", "pkg/freezer", "pkg/tree"), outside: []string{"github.com/moby/moby", "github.com/moby/go-archive", "github.com/moby/sys", "github.com/moby/term",
 		"github.com/containerd/errdefs",
 		"github.com/containerd/containerd/api", "google.golang.org/grpc"}},
 	"pkg/docker/images": {ours: dockerPart("pkg/input"), outside: []string{"github.com/moby/moby", "github.com/moby/docker-image-spec", "github.com/klauspost/compress",
@@ -154,7 +155,7 @@ var rules = map[string]rule{
 
 	// Loops.
 	"pkg/acme":    {ours: []string{"pkg/api", "pkg/pki", "pkg/acme/certs"}, outside: []string{"github.com/mholt/acmez", "github.com/go-acme/lego", "github.com/miekg/dns"}},
-	"pkg/agent":   {ours: loop("pkg/rpc")},
+	"pkg/agent":   {ours: loop("pkg/internal/crash", "pkg/rpc")},
 	"pkg/control": {ours: loop("pkg/feature", "pkg/internal/audit", "pkg/rpc", "pkg/control/agents", "pkg/control/attach", "pkg/control/images", "pkg/control/internal/breakin", "pkg/control/members", "pkg/control/observe", "pkg/control/resources", "pkg/control/services", "pkg/control/settings")},
 	"pkg/leader":  {ours: loop("pkg/capacity", "pkg/internal/migration", "consensus", "consensus/store")},
 	"pkg/metrics": {ours: loop("pkg/atomicfile", "pkg/dataplane", "pkg/dns", "pkg/feature", "pkg/overview", "pkg/plain", "pkg/reboot", "consensus"), outside: []string{"github.com/prometheus/client_golang"}},

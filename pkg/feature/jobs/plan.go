@@ -116,7 +116,7 @@ func (j job) deadline(run *api.JobRun, t *api.Task) (_ time.Time, why string) {
 
 func (j job) end(run *api.JobRun, state api.RunState, message string) {
 	run.State, run.Ending, run.EndedAt = state, "", j.now
-	run.Message = strings.ToValidUTF8(message[:min(len(message), maxMessage)], "")
+	run.Message = api.Shortened(message, maxMessage)
 	if state == api.RunSucceeded {
 		j.Job.Proven, j.Job.LastSuccess = run.SpecVersion, j.now
 	}

@@ -17,8 +17,7 @@ import (
 const maxText = 1000
 
 func shortened(text string) string {
-	text = strings.TrimSpace(text)
-	return strings.ToValidUTF8(text[:min(len(text), maxText)], "")
+	return api.Shortened(strings.ToValidUTF8(strings.TrimSpace(text), ""), maxText)
 }
 
 // recorder adds releases to plans.
