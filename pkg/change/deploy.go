@@ -20,6 +20,8 @@ type Deploy struct {
 	Refreshed map[string]bool
 	// RollbackTo is the release that the request restores; 0: none. The updates of such a deploy are rollbacks.
 	RollbackTo int
+	// ReturnsFrom is the failed atomic release that the leader undoes with this rollback; 0 for a user's change.
+	ReturnsFrom int
 	// Basis is the state that the request was derived from; nil: none. The deploy is refused if a user has changed
 	// the stack since, because it would undo that change.
 	Basis *api.Snapshot

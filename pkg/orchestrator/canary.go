@@ -63,7 +63,7 @@ func (p *planner) keepCanary(svc *api.Service, slots []*slot) {
 	if len(s.active())+len(s.retiring()) > 0 || svc.Update.Paused() {
 		return
 	}
-	if r := p.afterEnd(svc, s.ended()); r.again {
+	if r := p.nextIn(svc, s); r.again {
 		p.create(svc, s, r)
 	}
 }

@@ -14,7 +14,12 @@ func Ended(snap *api.Snapshot, svc *api.Service, tasks []*api.Task) (completed i
 		_, failed := snap.Owed(svc)
 		return 0, failed != nil
 	}
-	ofService := slices.DeleteFunc(slices.Clone(tasks), func(t *api.Task) bool { return !HasSlot(snap, svc, t) })
+	ofService := slices.DeleteFunc(slices.Clone(tasks), func(t *api.Task) bool { return !HasSlot(snap, svc, t) || svc.IsDone(t.SlotKey()) })
+	for _, slot := range svc.Done {
+		if HasSlot(snap, svc, &api.Task{Slot: slot.Slot, NodeID: slot.Node}) {
+			completed++
+		}
+	}
 	for _, s := range bySlot(ofService) {
 		if slices.ContainsFunc(s.tasks, func(t *task) bool { return !t.Status.State.Terminal() && t.SpecVersion == svc.SpecVersion }) {
 			continue

@@ -36,7 +36,7 @@ func (p *planner) reconcileJob(svc *api.Service, tasks []*task) {
 		if busy >= most {
 			break
 		}
-		if r := p.afterEnd(svc, s.ended()); r.again {
+		if r := p.nextIn(svc, s); r.again {
 			p.create(svc, s, r)
 			busy++
 		}

@@ -27,6 +27,14 @@ type restart struct {
 	firstReady time.Time // see api.Task
 }
 
+// nextIn decides whether and when an empty slot gets a task.
+func (p *planner) nextIn(svc *api.Service, s *slot) restart {
+	if svc.IsDone(s.SlotKey) {
+		return restart{}
+	}
+	return p.afterEnd(svc, s.ended())
+}
+
 // afterEnd decides whether and when an empty slot gets another task. Ended are its ended tasks,
 // newest first.
 //

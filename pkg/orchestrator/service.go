@@ -212,7 +212,7 @@ func (p *planner) fill(svc *api.Service, s *slot) phase {
 	if s.frozen {
 		return done
 	}
-	r := p.afterEnd(svc, s.ended())
+	r := p.nextIn(svc, s)
 	if r.again {
 		p.create(svc, s, r)
 		if phase := s.progress(svc); phase != unfilled {
@@ -272,6 +272,9 @@ func (p *planner) available(t *task) bool {
 func (p *planner) staleReason(svc *api.Service, t *task) string {
 	if isOutdated(svc, t) {
 		return api.ReasonUpdated.Text()
+	}
+	if t.Status.State == api.TaskPending && svc.IsDone(t.SlotKey()) {
+		return "this version has completed before"
 	}
 	if svc.Spec.Task.NetworkMode.Owner() != "" {
 		return t.Moving // it leaves the node with its owner's task

@@ -123,6 +123,9 @@ func (p *planner) reached(dep *api.Service, c api.DependencyCondition) bool {
 	if c == api.DependencyCompleted && dep.Spec.Mode.Job() {
 		return p.jobDone(dep)
 	}
+	if len(dep.Done) > 0 {
+		return true
+	}
 	for _, t := range p.tasksOf(dep) {
 		if meets(dep, t, c) {
 			return true
@@ -153,6 +156,10 @@ func meets(dep *api.Service, t *api.Task, c api.DependencyCondition) bool {
 // jobDone reports whether all slots of a job are complete.
 func (p *planner) jobDone(job *api.Service) bool {
 	slots, nodes := map[int]bool{}, map[api.NodeID]bool{}
+	for _, slot := range job.Done {
+		slots[slot.Slot] = true
+		nodes[slot.Node] = true
+	}
 	for _, t := range p.tasksOf(job) {
 		if meets(job, t, api.DependencyCompleted) {
 			slots[t.Slot], nodes[t.NodeID] = true, true

@@ -20,13 +20,15 @@ import (
 )
 
 // cluster has the real store and the leader's real planners, and one node that obeys at once. Tasks of the image
-// "bad" fail, and tasks of the image "slow" never become ready.
+// "bad" or "job-bad" fail, and tasks of the image "slow" never become ready.
 type cluster struct {
 	t      *testing.T
 	store  *replicated.Store
 	checks []change.Check
 	now    time.Time
 	ids    int
+	isLate bool   // the leader does not get to the returns of atomic releases
+	breaks string // a further image whose new tasks fail
 }
 
 var alice = api.Author{User: "alice", From: "192.0.2.7"}
@@ -100,6 +102,9 @@ func (c *cluster) run(period time.Duration) {
 			NewID: func() api.TaskID { return api.TaskID(c.newID()) },
 		})
 		c.commit(planned.Changes...)
+		if !c.isLate {
+			c.commit(planReturn(change.Input{Snapshot: c.snap(), Now: c.now, NewID: c.newID, Checks: c.checks, Steps: planner.Steps})...)
+		}
 		c.obey()
 		if c.snap() != before {
 			continue
@@ -123,7 +128,7 @@ func (c *cluster) obey() {
 			s.Removed = true
 		case t.Desired == api.DesiredStop || t.Desired == api.DesiredRemove:
 			s.State = api.TaskShutdown
-		case t.Spec.Image == "bad":
+		case t.Spec.Image == "bad", t.Spec.Image == "job-bad", t.Spec.Image == c.breaks && s.State != api.TaskRunning:
 			s.State, s.Message = api.TaskFailed, "exit code 1\nits output"
 		case t.Spec.Image == "slow":
 			s.State = api.TaskStarting

@@ -34,7 +34,18 @@ func (rec *recorder) record(p *change.Plan) error {
 	checkSecrets(p)
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
-	for _, r := range api.Sorted(released(p)) {
+	releases := released(p)
+	for _, edit := range p.Edits() {
+		switch d, isDeploy := edit.(change.Deploy); {
+		case !isDeploy:
+		case d.ReturnsFrom != 0:
+			skipSteps(p, d.Stack)
+			describeReturn(p, d, releases[d.Stack])
+		case d.Atomic && releases[d.Stack] == nil:
+			adoptUnfinished(p, d)
+		}
+	}
+	for _, r := range api.Sorted(releases) {
 		changes, err := extend(p, rec.encoderOf(r.Stack), r)
 		if err != nil {
 			return err
@@ -201,6 +212,9 @@ func inherited(p *change.Plan, stack string) (history, error) {
 
 // closed returns the release with its final outcome, when the next one comes.
 func (s stored) closed(snap *api.Snapshot, services []*api.Service, next *api.Release) stored {
+	if next.ReturnsFrom != 0 { // its failure is why the stack returns
+		return s
+	}
 	if s.open() && len(services) > 0 {
 		s, _ = s.judged(snap, services, tasksByService(snap), next.At)
 	}

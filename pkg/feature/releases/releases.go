@@ -4,6 +4,7 @@
 //	record.go    adds a release to a user's change
 //	outcome.go   the leader's step, which records how a release has ended; copies.go keeps old secrets and configs
 //	rollback.go  turns a release into a deploy; rules.go keeps its ports guarded
+//	atomic.go    returns a stack from a failed atomic release; atomic_steps.go and atomic_guards.go say what stays
 //	undone.go    keeps a rollback from returning to what an earlier one has undone
 //	secrets.go   keeps a rollback from bringing back a revoked secret
 //	diff.go      compares two releases
@@ -23,9 +24,10 @@ import (
 // New returns the feature. It must be the last of a list.
 func New() feature.Feature {
 	return feature.Feature{
-		Name:  "releases",
-		Check: new(recorder).record,
-		Plan:  step,
+		Name:      "releases",
+		Check:     new(recorder).record,
+		Plan:      step,
+		RunLeader: returnFailed,
 		ServeManager: func(mux *rpc.Mux, m *feature.Manager) {
 			s := server{m}
 			rpc.Serve(mux, api.CallReleases, s.list)

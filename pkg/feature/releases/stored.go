@@ -72,8 +72,12 @@ func (e *encoder) store(snap *api.Snapshot, r *api.Release, changed map[string]b
 		labels[labelReturnsFrom] = strconv.Itoa(r.ReturnsFrom)
 	}
 	return stored{&api.File{
-		ID: api.FileID("release/" + name), Class: api.ClassRelease, Name: name, Data: data, CreatedAt: r.At, UpdatedAt: r.At, Labels: labels,
+		ID: idOf(r.Stack, r.Number), Class: api.ClassRelease, Name: name, Data: data, CreatedAt: r.At, UpdatedAt: r.At, Labels: labels,
 	}}.with(verdict{outcome: api.ReleaseRunning}), nil
+}
+
+func idOf(stack string, number int) api.FileID {
+	return api.FileID("release/" + stack + "/" + strconv.Itoa(number))
 }
 
 func (s stored) number() int {
@@ -100,6 +104,14 @@ func (s stored) with(v verdict) stored {
 	next := *s.File
 	next.Labels = maps.Clone(s.Labels)
 	next.Labels[labelOutcome], next.Labels[labelWhy] = string(v.outcome), v.why
+	return stored{&next}
+}
+
+// labelled returns the release with another value of a label.
+func (s stored) labelled(label, value string) stored {
+	next := *s.File
+	next.Labels = maps.Clone(s.Labels)
+	next.Labels[label] = value
 	return stored{&next}
 }
 

@@ -1,7 +1,6 @@
 package releases
 
 import (
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -93,8 +92,5 @@ func (s stored) undoing(numbers []int) stored {
 	for _, n := range numbers {
 		words = append(words, strconv.Itoa(n))
 	}
-	next := *s.File
-	next.Labels = maps.Clone(s.Labels)
-	next.Labels[labelUndone] = strings.Join(words, " ")
-	return stored{&next}
+	return s.labelled(labelUndone, strings.Join(words, " "))
 }

@@ -1,0 +1,135 @@
+package releases
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/feature"
+	"github.com/orch-dev/orch/pkg/wait"
+)
+
+// When an atomic release fails, the leader returns its stack to the last good release. The return is a stack's rollback,
+// and a release itself. All that it needs is in the state, so the next leader does it if this one ends.
+
+// retryPause follows a return that could not be stored.
+const retryPause = time.Second
+
+// returnFailed is the leader's loop. A return is no part of the leader's step, because it must be one Raft entry, and
+// must pass the checks of all features.
+func returnFailed(ctx context.Context, m *feature.Manager) {
+	isDue := func(snap *api.Snapshot) (bool, error) { return len(undecided(snap)) > 0, nil }
+	for ctx.Err() == nil && m.Replica.Await(ctx, isDue) == nil {
+		if err := m.CommitOwn(ctx, planReturn); err != nil && ctx.Err() == nil {
+			m.Log.Warn("cannot store the return from a failed release", "err", err)
+			wait.Sleep(ctx, retryPause)
+		}
+	}
+}
+
+// undecided returns the failed atomic releases that have neither a return nor a reason to stay, sorted by name.
+func undecided(snap *api.Snapshot) (due []stored) {
+	for _, f := range snap.Files {
+		s := stored{f}
+		if isRelease(f) && s.mayBeReturned() && !s.isReturned(snap) {
+			due = append(due, s)
+		}
+	}
+	slices.SortFunc(due, func(a, b stored) int { return strings.Compare(a.Name, b.Name) })
+	return due
+}
+
+func (s stored) mayBeReturned() bool { return s.isAtomic() && s.hasFailed() && s.notReturned() == "" }
+
+// isReturned reports whether the next release is the return from this one.
+func (s stored) isReturned(snap *api.Snapshot) bool {
+	next := snap.Files[idOf(s.Labels[labelStack], s.number()+1)]
+	return next != nil && stored{next}.returnsFrom() == s.number()
+}
+
+// planReturn returns the changes that undo one failed release, or that record why it stays. Lapses do not stop a return,
+// and are announced.
+func planReturn(in change.Input) []api.Change {
+	due := undecided(in.Snapshot)
+	if len(due) == 0 {
+		return nil
+	}
+	plan, err := due[0].makeReturn(in)
+	if err != nil {
+		why := shortened("there is no automatic return: " + err.Error())
+		return []api.Change{{File: due[0].labelled(labelNotReturned, why).File}}
+	}
+	return plan.Changes
+}
+
+func (s stored) makeReturn(in change.Input) (*change.Plan, error) {
+	stack := s.Labels[labelStack]
+	h := historyIn(in.Snapshot, stack)
+	target := h.lastGood()
+	switch {
+	case h.last().number() != s.number():
+		return nil, fmt.Errorf("release %d has changed the stack since", h.last().number())
+	case len(h) == 1:
+		return nil, errors.New("this is the stack's first release")
+	case target == 0:
+		return nil, errors.New("no earlier release has succeeded")
+	}
+	plan, err := s.returnTo(in, target)
+	if err != nil {
+		return nil, fmt.Errorf("%w; when that is fixed, run `orch stack rollback --to %d %s`", err, target, stack)
+	}
+	return plan, nil
+}
+
+func (s stored) returnTo(in change.Input, target int) (*change.Plan, error) {
+	back, err := planRollback(in.Snapshot, &api.RollBackStackRequest{Stack: s.Labels[labelStack], To: target})
+	if err != nil {
+		return nil, err
+	}
+	back.ReturnsFrom = s.number()
+	back.keepConfinement()
+	return change.Make(in, back.Deploy)
+}
+
+// lastGood returns the number of the last release that has succeeded and was not undone; 0 if there is none. Unlike
+// the default of a user's rollback, it may have today's content: the failed release may only have tried that again.
+func (h history) lastGood() int {
+	undone := h.undone()
+	for _, s := range slices.Backward(h) {
+		if s.outcome() == api.ReleaseSucceeded && !undone[s.number()] {
+			return s.number()
+		}
+	}
+	return 0
+}
+
+// describeReturn completes the release that a return makes.
+func describeReturn(p *change.Plan, d change.Deploy, r *api.Release) {
+	r.ReturnsFrom = d.ReturnsFrom
+	r.Stays = begunSteps(p.Before(), d)
+	r.Message = fmt.Sprintf("automatic, because release %d has failed", d.ReturnsFrom)
+	if len(r.Stays) > 0 {
+		r.Message = shortened(r.Message + "; the effect of " + strings.Join(r.Stays, ", ") + " stays")
+	}
+}
+
+// adoptUnfinished makes the last release atomic, if an atomic deploy asks for just that release again before it has
+// succeeded. A rollback stays as it is: there is no return from a return.
+func adoptUnfinished(p *change.Plan, d change.Deploy) {
+	h := historyIn(p.Before(), d.Stack)
+	if len(h) == 0 || !h.last().open() {
+		return
+	}
+	last := h.last()
+	if r, err := last.read(nil); err != nil || r.RollbackTo != 0 {
+		return
+	}
+	if !last.isAtomic() || last.notReturned() != "" { // the obstacle may be gone
+		p.Add(api.Change{File: last.labelled(api.LabelAtomic, "true").labelled(labelNotReturned, "").File})
+	}
+}
