@@ -29,7 +29,7 @@ func (m *machine) restarted() (n int) {
 	return n
 }
 
-func crash(s *api.ContainerState) { s.Phase, s.ExitCode = api.ContainerExited, 3 }
+func crashes(s *api.ContainerState) { s.Phase, s.ExitCode = api.ContainerExited, 3 }
 
 // runRestartable runs the task "a" of a service that restarts after every exit.
 func runRestartable(t *testing.T, edit func(*machine, *api.ServiceSpec, *api.Task)) (m *machine, c *cluster, stop func()) {
@@ -66,21 +66,21 @@ func TestRestartWithoutLeader(t *testing.T) {
 		state api.TaskState
 		cause string // "": no restart
 	}{
-		"crash":                 {nil, crash, api.TaskRunning, crashed},
+		"crash":                 {nil, crashes, api.TaskRunning, crashed},
 		"success":               {nil, succeed, api.TaskRunning, "exited with code 0: cannot reach the database"},
 		"unhealthy":             {when(api.RestartOnFailure), sicken, api.TaskRunning, "unhealthy: refused"},
-		"local volume":          {mounts(api.Mount{Source: "data"}), crash, api.TaskRunning, crashed},
-		"anonymous volume":      {func(m *machine, _ *api.ServiceSpec, _ *api.Task) { m.volumes = "/data" }, crash, api.TaskRunning, crashed},
+		"local volume":          {mounts(api.Mount{Source: "data"}), crashes, api.TaskRunning, crashed},
+		"anonymous volume":      {func(m *machine, _ *api.ServiceSpec, _ *api.Task) { m.volumes = "/data" }, crashes, api.TaskRunning, crashed},
 		"success on-failure":    {when(api.RestartOnFailure), succeed, api.TaskComplete, ""},
-		"never":                 {when(api.RestartNone), crash, api.TaskFailed, ""},
-		"older manager":         {when(""), crash, api.TaskFailed, ""},
-		"singleton":             {func(_ *machine, _ *api.ServiceSpec, t *api.Task) { t.Spec.Singleton = true }, crash, api.TaskFailed, ""},
-		"job":                   {func(_ *machine, s *api.ServiceSpec, _ *api.Task) { s.Mode = api.ModeReplicatedJob }, crash, api.TaskFailed, ""},
-		"declared shared":       {mounts(api.Mount{Source: "data", Shared: true}), crash, api.TaskFailed, ""},
-		"shared by its driver":  {mounts(api.Mount{Source: "other"}), crash, api.TaskFailed, ""},
+		"never":                 {when(api.RestartNone), crashes, api.TaskFailed, ""},
+		"older manager":         {when(""), crashes, api.TaskFailed, ""},
+		"singleton":             {func(_ *machine, _ *api.ServiceSpec, t *api.Task) { t.Spec.Singleton = true }, crashes, api.TaskFailed, ""},
+		"job":                   {func(_ *machine, s *api.ServiceSpec, _ *api.Task) { s.Mode = api.ModeReplicatedJob }, crashes, api.TaskFailed, ""},
+		"declared shared":       {mounts(api.Mount{Source: "data", Shared: true}), crashes, api.TaskFailed, ""},
+		"shared by its driver":  {mounts(api.Mount{Source: "other"}), crashes, api.TaskFailed, ""},
 		"unhealthy with NFS":    {mounts(api.Mount{DriverOptions: map[string]string{"type": "nfs"}}), sicken, api.TaskFailed, ""},
-		"engine stopped":        {nil, func(s *api.ContainerState) { crash(s); s.SandboxRunning = false }, api.TaskShutdown, ""},
-		"the engine refuses it": {func(m *machine, _ *api.ServiceSpec, _ *api.Task) { m.restartErr = errors.New("no") }, crash, api.TaskFailed, ""},
+		"engine stopped":        {nil, func(s *api.ContainerState) { crashes(s); s.SandboxRunning = false }, api.TaskShutdown, ""},
+		"the engine refuses it": {func(m *machine, _ *api.ServiceSpec, _ *api.Task) { m.restartErr = errors.New("no") }, crashes, api.TaskFailed, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -117,7 +117,7 @@ func TestEndWithoutLeaderIsRepeated(t *testing.T) {
 		}
 		hintsWithin(0)
 		c.setLeader(false)
-		m.set("a", func(s *api.ContainerState) { crash(s); s.SandboxRunning = false })
+		m.set("a", func(s *api.ContainerState) { crashes(s); s.SandboxRunning = false })
 		time.Sleep(time.Minute)
 		if hintsWithin(5*time.Second) == 0 {
 			t.Error("the node no longer says that the task has died")
@@ -138,7 +138,7 @@ func TestRestartUnderLeaderWithoutQuorum(t *testing.T) {
 		c.mu.Lock()
 		c.noQuorum = true
 		c.mu.Unlock()
-		m.set("a", crash)
+		m.set("a", crashes)
 		time.Sleep(time.Second)
 		c.setLeader(false)
 		time.Sleep(time.Minute)
@@ -153,7 +153,7 @@ func TestHeartbeatsAskForNoQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m, c, _ := runRestartable(t, nil)
 		time.Sleep(time.Minute)
-		m.set("a", crash)
+		m.set("a", crashes)
 		reaches(t, c, "a", api.TaskFailed)
 		time.Sleep(time.Minute)
 		c.mu.Lock()
@@ -178,7 +178,7 @@ func TestRestartWaitsForTheListOfVolumes(t *testing.T) {
 		}
 		c.setLeader(false)
 		hang(true)
-		m.set("a", crash)
+		m.set("a", crashes)
 		time.Sleep(20 * time.Second)
 		hang(false)
 		time.Sleep(time.Minute)
@@ -203,7 +203,7 @@ func TestNoRestartByTheNode(t *testing.T) {
 		"after a reboot": func(t *testing.T, m *machine, c *cluster, stop func()) {
 			stop()
 			c.setLeader(false)
-			m.set("a", func(s *api.ContainerState) { crash(s); s.SandboxRunning = false })
+			m.set("a", func(s *api.ContainerState) { crashes(s); s.SandboxRunning = false })
 			run(t, m, c)
 		},
 	} {
@@ -211,7 +211,7 @@ func TestNoRestartByTheNode(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				m, c, stop := runRestartable(t, nil)
 				before(t, m, c, stop)
-				m.set("a", crash)
+				m.set("a", crashes)
 				time.Sleep(time.Minute)
 				c.setLeader(true)
 				await(t, "the end is reported", func() bool { return c.status("a").State.Terminal() })
@@ -240,7 +240,7 @@ func TestRestartPolicyWithoutLeader(t *testing.T) {
 			var got []time.Duration
 			for range 5 {
 				n, crashed := m.restarted(), time.Now()
-				m.set("a", crash)
+				m.set("a", crashes)
 				for synctest.Wait(); m.restarted() == n && time.Since(crashed) < time.Minute; synctest.Wait() {
 					time.Sleep(time.Second)
 				}
@@ -313,7 +313,7 @@ func TestLeaderReturnsDuringTheDelay(t *testing.T) {
 		m, c, _ := runRestartable(t, func(_ *machine, s *api.ServiceSpec, _ *api.Task) { s.Restart.Delay = time.Minute })
 		c.setLeader(false)
 		for range 2 {
-			m.set("a", crash)
+			m.set("a", crashes)
 			time.Sleep(10 * time.Second)
 		}
 		c.setLeader(true)
