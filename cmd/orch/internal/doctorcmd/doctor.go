@@ -77,12 +77,12 @@ func diagnose(cmd *cobra.Command, c *cli.Daemon, s *cli.Scope) ([]doctor.Finding
 }
 
 // CheckNewNodes is the doctor at the end of a setup, which prints only faults. It repeats a failed check, because
-// nodes need a moment to learn of a new one.
-func CheckNewNodes(cmd *cobra.Command, c *cli.Daemon) error {
+// nodes need a moment to learn of a new one. added has the hostnames of the machines that were set up.
+func CheckNewNodes(cmd *cobra.Command, c *cli.Daemon, added []string) error {
 	// The last pause outlasts the managers' limit on diagnoses.
 	for pauses := []time.Duration{2 * time.Second, 4 * time.Second, 11 * time.Second}; ; pauses = pauses[1:] {
 		findings, err := diagnose(cmd, c, &cli.Scope{All: true})
-		failed := doctor.Worst(findings) == doctor.Fail
+		failed := slices.ContainsFunc(findings, func(f doctor.Finding) bool { return failsSetup(f, added) })
 		if (failed || api.CodeOf(err) == api.CodeUnavailable) && len(pauses) > 0 && wait.Sleep(cmd.Context(), pauses[0]) {
 			continue
 		}
@@ -95,6 +95,19 @@ func CheckNewNodes(cmd *cobra.Command, c *cli.Daemon) error {
 		fmt.Fprintln(cmd.ErrOrStderr(), "orch: the machines are set up, but a check fails: fix the fault above, and run `orch doctor`")
 		return cli.ExitError(1)
 	}
+}
+
+// failsSetup reports whether a finding speaks against added nodes. The checks of the other nodes count too, because
+// they test their paths to the added ones. A lost node or a failing service is often the reason for a new machine.
+func failsSetup(f doctor.Finding, added []string) bool {
+	if f.Level != doctor.Fail {
+		return false
+	}
+	if slices.Contains(added, f.Node) {
+		return true
+	}
+	isOtherTrouble := f.Code != "" || slices.Contains([]string{"node", "host names", "users"}, f.Check)
+	return !isOtherTrouble
 }
 
 // askProblems returns the problems that `orch top` shows, within the scope. Without a manager, a node knows

@@ -64,7 +64,7 @@ func (a *addition) add(ctx context.Context, destinations []string) error {
 		return err
 	}
 	a.progress("all nodes", "orch doctor")
-	return a.doctor(a.cmd, a.daemon)
+	return a.doctor(a.cmd, a.daemon, hostnames(given))
 }
 
 // existing returns the situation of the daemon's cluster with the given machines.

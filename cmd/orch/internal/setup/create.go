@@ -89,7 +89,7 @@ func (n *creation) create(ctx context.Context, destinations []string) (err error
 		return err
 	}
 	n.progress("all nodes", "orch doctor")
-	if err := n.doctor(n.cmd, n.daemon); err != nil {
+	if err := n.doctor(n.cmd, n.daemon, hostnames(given)); err != nil {
 		return err
 	}
 	fmt.Fprintf(n.out, "The cluster is ready, and %s is the current context. Next: orch deploy\n", n.name)

@@ -18,8 +18,16 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// Doctor checks the cluster, prints the faults, and returns an error if a check fails.
-type Doctor func(*cobra.Command, *cli.Daemon) error
+// Doctor checks the cluster, prints the faults, and returns an error if one concerns the nodes with these hostnames.
+type Doctor func(cmd *cobra.Command, c *cli.Daemon, added []string) error
+
+// hostnames returns the names that machines have in the cluster.
+func hostnames(machines []*machine) (names []string) {
+	for _, m := range machines {
+		names = append(names, m.hostname())
+	}
+	return names
+}
 
 // run is one execution of either command.
 type run struct {
