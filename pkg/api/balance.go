@@ -47,7 +47,7 @@ const MaxSlowStart = time.Hour
 // IsOnTrial reports whether an update is judged by what the task's clients get. The task must then keep its clients,
 // however badly it serves them.
 func (s *Service) IsOnTrial(t *Task) bool {
-	judged := s.Spec.FailOnErrors && s.Update.Running() && !s.Update.IsRollback()
+	judged := s.Spec.FailsOnErrors() && s.Update.Running() && !s.Update.IsRollback()
 	return s.IsCanary(t) || judged && t.SpecVersion == s.SpecVersion
 }
 

@@ -152,9 +152,23 @@ type Verdict struct {
 	Why string `json:"why"` // with the figures
 	// Errors: more requests or connections fail. Otherwise the responses are only slower.
 	Errors bool `json:"errors,omitempty"`
+	// Unpaired: no old task served at the same time, so the minutes before were the measure. An outage that began
+	// after the last old task looks the same.
+	Unpaired bool `json:"unpaired,omitempty"`
 }
 
-// FailsClients reports whether the service's update has failed by ServiceSpec.FailOnErrors.
-func (s *Service) FailsClients() bool {
-	return s.Spec.FailOnErrors && s.Update != nil && s.Update.Verdict != nil && s.Update.Verdict.Errors
+// FailsOnErrors reports whether an update stops if its new tasks fail clearly more clients than the old ones.
+func (s *ServiceSpec) FailsOnErrors() bool {
+	return !s.IgnoreErrors && s.Update.FailureAction != FailureContinue
 }
+
+// FailsClients reports whether the errors of clients have failed the service's unfinished update.
+func (s *Service) FailsClients() bool {
+	if !s.Spec.FailsOnErrors() || !s.Update.unfinished() {
+		return false
+	}
+	return s.Update.Verdict != nil && s.Update.Verdict.Errors
+}
+
+// PausedByErrors reports whether the service's update is paused, and FailsClients. No deploy resumes such an update.
+func (s *Service) PausedByErrors() bool { return s.Update.Paused() && s.FailsClients() }

@@ -150,8 +150,10 @@ type ServiceSpec struct {
 	Backups []BackupPolicy `json:"backups,omitempty"`
 	// OnAddressChange is nil unless the service is an address hook.
 	OnAddressChange *AddressHook `json:"onAddressChange,omitempty"`
-	// FailOnErrors: an update has failed if its new tasks fail clearly more clients than the old ones.
+	// FailOnErrors is an explicit `fail_on_errors: true`, and IgnoreErrors an explicit `false`. With neither, errors
+	// fail an update too: see FailsOnErrors. The explicit true also allows a rollback after Verdict.Unpaired.
 	FailOnErrors bool `json:"failOnErrors,omitempty"`
+	IgnoreErrors bool `json:"ignoreErrors,omitempty"`
 	// Canary is nil unless updates begin with a canary. A change restarts no task.
 	Canary *Canary `json:"canary,omitempty"`
 

@@ -74,6 +74,9 @@ type UpdateStatus struct {
 	NoWayBack bool `json:"noWayBack,omitempty"`
 	// Verdict is set by the leader if the new tasks have served clients clearly worse. Resuming clears it.
 	Verdict *Verdict `json:"verdict,omitempty"`
+	// AwaitsClients: the new tasks need more clients before they can be judged. Once one of them serves, the update
+	// neither goes on nor ends. pkg/feature/judge sets the field, and clears it after some seconds at the latest.
+	AwaitsClients bool `json:"awaitsClients,omitempty"`
 }
 
 // Running reports whether tasks are being replaced.
@@ -202,6 +205,7 @@ func (u *UpdateStatus) unfinished() bool {
 func (s *Service) WithUpdate(state UpdateState, message string, now time.Time) *Service {
 	next, update := *s, *s.Update
 	update.State, update.Message, update.EndedAt = state, message, time.Time{}
+	update.AwaitsClients = update.Running() && s.PausedByErrors() // the judge would be too late for the next batch
 	switch {
 	case update.Running():
 		update.Since, update.Verdict = now, nil

@@ -69,7 +69,8 @@ func (d Deploy) apply(p *Plan) error {
 	return d.checkVariables(p)
 }
 
-// service plans one service of the compose file. A deploy that starts no new update resumes a paused one.
+// service plans one service of the compose file. A deploy that starts no new update resumes a paused one,
+// unless the errors of clients have paused it.
 func (d Deploy) service(p *Plan, k known, inFile api.ServiceSpec) (Outcome, error) {
 	in, old := p.in, k.services[inFile.Name]
 	spec := database.WithoutAutoSingleton(inFile, &inFile) // a release has it
@@ -98,7 +99,7 @@ func (d Deploy) service(p *Plan, k known, inFile api.ServiceSpec) (Outcome, erro
 		next = *d.asRollback(old, &next, in.Now)
 	}
 	outcome := Outcome{Service: &next, Action: action}
-	if next.Update.Paused() { // the file may have changed the very rule that paused it
+	if next.Update.Paused() && !next.PausedByErrors() { // the file may have changed the very rule that paused it
 		if outcome.Service, _, err = steer(k.Snapshot, &next, api.SteerResume, in.Now); err != nil {
 			return Outcome{}, err
 		}
@@ -135,7 +136,8 @@ func (p *Plan) known() known {
 }
 
 // planService creates or updates one service of a stack. Deploying an unchanged service
-// resumes a paused update, and restarts a service that failed for good or waits for a dependency that was rolled back.
+// resumes an update that was not paused by errors, and restarts a service that failed for good or waits for a
+// dependency that was rolled back.
 func planService(k known, stack string, spec api.ServiceSpec, newID func() string, now time.Time) (*api.Service, api.Action, error) {
 	old := k.services[spec.Name]
 	if old == nil {
@@ -154,6 +156,8 @@ func planService(k known, stack string, spec api.ServiceSpec, newID func() strin
 	if reflect.DeepEqual(old.Spec, spec) {
 		_, gaveUp := orchestrator.Ended(k.Snapshot, old, k.tasksOf(old.ID))
 		switch {
+		case old.PausedByErrors():
+			return old, api.ActionUnchanged, nil
 		case old.Update.Paused():
 			return steer(k.Snapshot, old, api.SteerResume, now)
 		case !gaveUp && !k.waitsForUndone(old):

@@ -120,6 +120,33 @@ func TestDeployResumes(t *testing.T) {
 	}
 }
 
+// A deploy leaves an update paused whose new tasks have failed their clients, unless the file now tolerates that.
+func TestDeployKeepsThePauseAfterErrors(t *testing.T) {
+	old := &api.Service{ID: "web", Stack: "blog", Spec: spec("blog_web"), Update: &api.UpdateStatus{State: api.UpdatePaused, Verdict: &api.Verdict{Errors: true}}}
+	for name, c := range map[string]struct {
+		change func(*api.ServiceSpec)
+		action api.Action
+		want   api.UpdateState
+	}{
+		"unchanged":             {func(*api.ServiceSpec) {}, api.ActionUnchanged, api.UpdatePaused},
+		"more replicas":         {func(s *api.ServiceSpec) { s.Replicas++ }, api.ActionUpdated, api.UpdatePaused},
+		"fail_on_errors: false": {func(s *api.ServiceSpec) { s.IgnoreErrors = true }, api.ActionUpdated, api.UpdateRunning},
+		"continue":              {func(s *api.ServiceSpec) { s.Update.FailureAction = api.FailureContinue }, api.ActionUpdated, api.UpdateRunning},
+		"another version":       {func(s *api.ServiceSpec) { s.Task.Image = "web:fixed" }, api.ActionUpdated, api.UpdateRunning},
+	} {
+		next := old.Spec
+		c.change(&next)
+		req := &api.DeployRequest{Stack: "blog", Services: []api.ServiceSpec{next}}
+		plan, err := Make(Input{Snapshot: state().With([]api.Change{{Service: old}}), Now: t0, NewID: ids()}, Deploy{DeployRequest: req})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := plan.Outcomes[0]; got.Action != c.action || got.Service.Update.State != c.want {
+			t.Errorf("%s: %s and %s, want %s and %s", name, got.Action, got.Service.Update.State, c.action, c.want)
+		}
+	}
+}
+
 func TestDeployOfALaxerRuleResumes(t *testing.T) {
 	old := &api.Service{ID: "web", Stack: "blog", Spec: spec("blog_web"), Update: &api.UpdateStatus{State: api.UpdatePaused}}
 	lax := old.Spec

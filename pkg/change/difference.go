@@ -39,6 +39,8 @@ func difference(old, next fields) (changes []api.FieldChange) {
 	return changes
 }
 
+const failOnErrorsKey = "x-orch.fail_on_errors"
+
 // composeKeys translates the start of paths in a spec to the keys of a compose file. The first match counts.
 // Other paths are as in `orch service inspect`, without "task.".
 var composeKeys = [][2]string{
@@ -49,6 +51,7 @@ var composeKeys = [][2]string{
 	{"task.clusterSocket", "x-orch.docker_socket"}, {"task.container.", ""}, {"task.", ""},
 	{"replicas", "deploy.replicas"}, {"mode", "deploy.mode"}, {"labels", "deploy.labels"}, {"placement", "deploy.placement"},
 	{"update", "deploy.update_config"}, {"rollback", "deploy.rollback_config"}, {"restart", "deploy.restart_policy"},
+	{"failOnErrors", failOnErrorsKey},
 	{"canary", "x-orch.canary"}, {"endpointMode", "deploy.endpoint_mode"}, {"onAddressChange", "x-orch.on_address_change"},
 	{"reach", "x-orch.reach"}, {"connections", "x-orch.limit.connections"}, {"exempt", "x-orch.exempt"},
 	{"job.schedules", "triggers.schedule"}, {"job.timeout", "x-orch.timeout"}, {"job.", "triggers."},
@@ -80,6 +83,9 @@ func specFields(spec *api.ServiceSpec) fields {
 	}
 	for _, d := range rest.DependsOn {
 		out["depends_on."+d.Service] = string(d.Condition)
+	}
+	if rest.IgnoreErrors {
+		out[failOnErrorsKey], rest.IgnoreErrors = "false", false
 	}
 	out.addHookFields(task.Lifecycle())
 	task.Hooks = nil

@@ -29,7 +29,7 @@ var noGuards = map[string][]string{
 		"Task Ports HTTP",
 		"Name Alias Labels Mode Replicas MaxConcurrent Job OnAddressChange PreStartStep DependsOn",
 		"NetworkAliases Links EndpointMode Expose Balance Return", // names and paths; the networks decide who may call
-		"FailOnErrors Canary Placement Update Rollback Restart ProgressDeadline",
+		"FailOnErrors IgnoreErrors Canary Placement Update Rollback Restart ProgressDeadline",
 		"ManyWriters Backups", // they concern data: see lapses.go
 	},
 	"TaskSpec": {

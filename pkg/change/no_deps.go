@@ -35,7 +35,7 @@ func (p *Plan) mayWaitForDependencies(svc *api.Service) bool {
 	case !svc.StartsOnce() || svc.Update.IsRollback() || !slices.ContainsFunc(svc.Spec.DependsOn, isPassable):
 		return false
 	case svc.Update.Paused():
-		return true
+		return !svc.PausedByErrors()
 	case svc.NoDeps, svc.InCanary() && !p.hasYetToStart(svc):
 		return false
 	}

@@ -22,6 +22,7 @@ func (c *converter) extension(at string, in types.ServiceConfig, spec *api.Servi
 	}
 	if value, ok := given["fail_on_errors"]; ok {
 		spec.FailOnErrors = c.yes(at+".fail_on_errors", value)
+		spec.IgnoreErrors = !spec.FailOnErrors
 	}
 	if value, ok := given["singleton"]; ok {
 		at := at + ".singleton"

@@ -13,7 +13,7 @@ import (
 // them. A task whose successor no node would take stays; see foresee.
 //
 // Updates proceed in batches. The next batch starts Delay after all slots with a current task serve
-// or have failed. Slots that had no node before do not block it.
+// or have failed. Slots that had no node before do not block it. It also waits while the update awaits clients.
 func (p *planner) rollout(svc *api.Service, slots []*slot) {
 	at := map[phase][]*slot{}
 	for _, s := range slots {
@@ -35,7 +35,7 @@ func (p *planner) rollout(svc *api.Service, slots []*slot) {
 	if !svc.Update.Running() && len(at[failing]) > 0 {
 		return // without a running update, stopIfFailed does not stop further failures
 	}
-	if updateDue(svc, p.tasksOf(slots)).After(p.Now) {
+	if updateDue(svc, p.tasksOf(slots)).After(p.Now) || awaitsClients(svc, slots) {
 		return
 	}
 	ready, fetching := p.ready(svc, at[outdated])

@@ -20,11 +20,31 @@ func (p *planner) stopIfFailed(svc *api.Service, slots []*slot) *api.Service {
 		return svc
 	case svc.Update.IsRollback():
 		return svc.WithUpdate(api.RollbackPaused, why, p.Now)
-	case svc.Rules().FailureAction == api.FailureRollback:
-		return p.rollBack(svc, why)
-	default:
+	case svc.Rules().FailureAction != api.FailureRollback:
 		return svc.WithUpdate(api.UpdatePaused, why, p.Now)
+	case p.mayBeOutage(svc, slots):
+		return svc.WithUpdate(api.UpdatePaused, why+"; it is not rolled back, because an outage may be the cause", p.Now)
+	default:
+		return p.rollBack(svc, why)
 	}
+}
+
+// mayBeOutage reports whether an update has failed only by errors that no old task could have shared. Only an explicit
+// fail_on_errors blames the new version for these.
+func (p *planner) mayBeOutage(svc *api.Service, slots []*slot) bool {
+	if !svc.FailsClients() || !svc.Update.Verdict.Unpaired || svc.Spec.FailOnErrors {
+		return false
+	}
+	failed, _ := p.failures(svc, slots)
+	return failed <= tolerated(svc, len(slots)) && p.revertedDependency(svc) == ""
+}
+
+// awaitsClients reports whether an update waits until its new tasks have had enough clients for a verdict.
+func awaitsClients(svc *api.Service, slots []*slot) bool {
+	if !svc.Update.Running() || !svc.Update.AwaitsClients {
+		return false
+	}
+	return slices.ContainsFunc(slots, func(s *slot) bool { return s.phase == serving })
 }
 
 // whyStop says why a running update must not go on; "" if it may.
@@ -167,7 +187,10 @@ func endOf(t *task) string {
 // enough. A paused update ends only if all slots serve after all: their failed tasks were restarted
 // and work. Tasks that fail their clients do not. It returns the service like stopIfFailed does.
 func (p *planner) finish(svc *api.Service, slots []*slot) *api.Service {
-	if !svc.Update.Running() && !svc.Update.Paused() || svc.InCanary() || svc.Update.Paused() && svc.FailsClients() {
+	if !svc.Update.Running() && !svc.Update.Paused() || svc.InCanary() {
+		return svc
+	}
+	if svc.PausedByErrors() || awaitsClients(svc, slots) {
 		return svc
 	}
 	if slices.ContainsFunc(slots, func(s *slot) bool { return p.isUnfinished(svc, s) }) || p.awaitsFirstTry(svc, slots) {

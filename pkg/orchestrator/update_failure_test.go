@@ -85,24 +85,51 @@ func TestJudge(t *testing.T) {
 	})
 }
 
-// A verdict counts for failure_action only with fail_on_errors, and only if it is about errors.
+// A verdict counts for failure_action if it is about errors, unless fail_on_errors is false.
 func TestVerdicts(t *testing.T) {
 	const why = "the new tasks fail more clients"
-	judged := func(strict, errors bool, more ...func(*api.Service)) *api.Snapshot {
-		verdict := func(s *api.Service) {
-			s.Spec.FailOnErrors, s.Update.Verdict = strict, &api.Verdict{Why: why, Errors: errors}
-		}
-		return state(updating(append(more, verdict)...), task("t31", 1, "a", api.TaskRunning), task("t32", 2, "b", api.TaskRunning), task("t33", 3, "c", api.TaskRunning))
+	judged := func(verdict api.Verdict, more ...func(*api.Service)) *api.Snapshot {
+		verdict.Why = why
+		more = append(more, func(s *api.Service) { s.Update.Verdict = &verdict })
+		return state(updating(more...), task("t31", 1, "a", api.TaskRunning), task("t32", 2, "b", api.TaskRunning), task("t33", 3, "c", api.TaskRunning))
 	}
-	warned, slower, paused := judged(false, true), judged(true, false), judged(true, true)
-	back, ignored := judged(true, true, onFailure(api.FailureRollback)), judged(true, true, onFailure(api.FailureContinue))
+	errors := api.Verdict{Errors: true}
+	unpaired := api.Verdict{Errors: true, Unpaired: true}
+	warned := judged(errors, func(s *api.Service) { s.Spec.IgnoreErrors = true })
+	slower := judged(api.Verdict{})
+	paused := judged(errors)
+	back := judged(errors, onFailure(api.FailureRollback))
+	ignored := judged(errors, onFailure(api.FailureContinue))
+	unsure := judged(unpaired, onFailure(api.FailureRollback))
+	strict := judged(unpaired, onFailure(api.FailureRollback), func(s *api.Service) { s.Spec.FailOnErrors = true })
+	rolledBack := func(snap *api.Snapshot) []api.Change {
+		return []api.Change{{Service: snap.Services["web"].RolledBack(new(api.Snapshot), why, now)}}
+	}
 	runPlans(t, []planTest{
-		{"errors are only a warning by default", warned, []api.Change{becomes(warned, api.UpdateCompleted, "")}},
+		{"errors are only a warning with false", warned, []api.Change{becomes(warned, api.UpdateCompleted, "")}},
 		{"slow responses are only a warning", slower, []api.Change{becomes(slower, api.UpdateCompleted, "")}},
 		{"errors pause the update", paused, []api.Change{becomes(paused, api.UpdatePaused, why)}},
-		{"it stays paused although all tasks run", judged(true, true, func(s *api.Service) { s.Update.State = api.UpdatePaused }), nil},
-		{"errors roll it back", back, []api.Change{{Service: back.Services["web"].RolledBack(new(api.Snapshot), why, now)}}},
+		{"it stays paused although all tasks run", judged(errors, func(s *api.Service) { s.Update.State = api.UpdatePaused }), nil},
+		{"errors roll it back", back, rolledBack(back)},
 		{"errors are ignored", ignored, []api.Change{becomes(ignored, api.UpdateCompleted, "")}},
+		{"without old tasks they only pause it", unsure, []api.Change{
+			becomes(unsure, api.UpdatePaused, why+"; it is not rolled back, because an outage may be the cause"),
+		}},
+		{"unless fail_on_errors is true", strict, rolledBack(strict)},
+	})
+}
+
+// An update that awaits clients starts its first task. It then neither goes on nor ends.
+func TestAwaitsClients(t *testing.T) {
+	awaits := updating(func(s *api.Service) { s.Update.AwaitsClients = true })
+	o1 := task("t11", 1, "a", api.TaskRunning, old)
+	o2 := task("t12", 2, "b", api.TaskRunning, old)
+	o3 := task("t13", 3, "c", api.TaskRunning, old)
+	n1 := task("t31", 1, "a", api.TaskRunning)
+	runPlans(t, []planTest{
+		{"the first batch", state(awaits, o1, o2, o3), []api.Change{created(1, 1, "", reason(api.ReasonUpdated.Text()))}},
+		{"the second batch", state(awaits, n1, o2, o3), nil},
+		{"the end", state(awaits, n1, n2(), task("t33", 3, "c", api.TaskRunning)), nil},
 	})
 }
 

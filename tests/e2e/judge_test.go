@@ -31,7 +31,7 @@ func testJudge(t *testing.T, c *cluster) {
 	})
 	with("VERSION=failing", "STRICT=true", untilVerdict).fail(t, []string{"rolled back", "5xx responses are 100%", "against 0%"}, deploy...)
 
-	// Without fail_on_errors the update completes with a warning, and the service is broken.
+	// With fail_on_errors: false the update completes with a warning, and the service is broken.
 	var waiting sync.WaitGroup
 	var output string
 	var err error

@@ -31,6 +31,22 @@ const plainRoute = "{host: shop.example.com, port: 80, plain: true}"
 
 func withRoute(_ *composeFile, web *composeService) { web.route = plainRoute }
 
+// busyShop returns a file whose service web has a route, with further keys of x-orch and of deploy.
+func busyShop(tag, extension, deploy string) string {
+	const file = "services: {web: {image: 'app:%s', x-orch: {http: {host: shop.example.com, port: 80, plain: true}, %s}, deploy: {%s}}}"
+	return fmt.Sprintf(file, tag, extension, deploy)
+}
+
+// countRunning returns the number of a service's containers whose image has a tag.
+func (d drilling) countRunning(service, tag string) (n int) {
+	for _, c := range d.running(service) {
+		if c.task.Spec.Image == "app:"+tag {
+			n++
+		}
+	}
+	return n
+}
+
 // serviceDrills follow the advice for services and jobs.
 var serviceDrills = []drill{
 	{code: api.ProblemTasksFailing, name: "fix the image", run: mendsShop(func(_ *composeFile, web *composeService) { web.flaw = tagCrash })},
@@ -55,6 +71,29 @@ var serviceDrills = []drill{
 		paused := d.orch("service update --update-delay 5s --image app:2 web")
 		d.follow("", func(overview.Problem) { d.typeAdvised(paused.stderr, "orch service resume") })
 		d.expectRunning("web", "app:2")
+	}},
+	{code: api.ProblemUpdatePaused, name: "roll back the errors of the first replica", run: func(d drilling) {
+		const three = "replicas: 3"
+		d.mustSucceed(d.deployText(busyShop(tagBusy, "", three)))
+		d.sleep(d.ctx, time.Minute)
+		for range 2 { // the second deploy is unchanged, as from cron
+			failed := d.deployText(busyShop(tagErrors, "", three))
+			d.check("the deploy fails", failed.status == 1)
+			d.mustSay(failed, "orch service resume")
+			d.check("only the first replica is replaced", d.countRunning("shop_web", tagErrors) == 1 && d.countRunning("shop_web", tagBusy) == 2)
+		}
+		d.mustFail("5xx responses", "service resume shop_web")
+		d.check("the resumed update pauses before the second replica", d.countRunning("shop_web", tagBusy) == 2)
+		d.followCommand("orch service rollback")
+		d.expectRunning("shop_web", "app:"+tagBusy)
+	}},
+	{code: api.ProblemUpdatePaused, name: "roll back errors that an outage could explain", run: func(d drilling) {
+		const single = "update_config: {failure_action: rollback}"
+		d.mustSucceed(d.deployText(busyShop(tagBusy, "", single)))
+		d.sleep(d.ctx, time.Minute)
+		d.mustSay(d.deployText(busyShop(tagErrors, "", single)), "an outage may be the cause")
+		d.followCommand("orch service rollback")
+		d.expectRunning("shop_web", "app:"+tagBusy)
 	}},
 	{code: api.ProblemServerExited, name: "restart it", run: func(d drilling) {
 		file := "services: {web: {image: 'app:1', ports: ['8080:80'], deploy: {restart_policy: {condition: on-failure}}}}"

@@ -140,8 +140,7 @@ var warningDrills = []drill{
 		d.expectRunning("shop_worker", "app:1")
 	}},
 	{name: "roll back what fails its clients", run: func(d drilling) {
-		d.mustSucceed(d.deploy(d.anyDoor(), shopWith(withRoute)))
-		d.must("service update --image app:%s shop_web", tagBusy)
+		d.mustSucceed(d.deployText(busyShop(tagBusy, "fail_on_errors: false", "")))
 		d.sleep(d.ctx, time.Minute)
 		d.followWarning(d.must("service update --update-monitor 30s --image app:%s shop_web", tagErrors), "orch service rollback")
 		d.expectRunning("shop_web", "app:"+tagBusy)

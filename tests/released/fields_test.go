@@ -20,6 +20,8 @@ var rowless = map[string]string{
 	"RestoreRequest.AllowOutside":                         "0.6.0 allows the outside unless Isolate is set",
 	"RestoreFromStoreRequest.RestoreRequest.AllowOutside": "likewise",
 
+	"DeployRequest.Services.IgnoreErrors": "0.6.0 accepts `fail_on_errors: false`, and ignores the errors unless FailOnErrors is set",
+
 	"DeployRequest.Vetted":                "without it, a restricting key that orch ignores gets a warning, as in 0.6.0",
 	"DeployRequest.Variables.Owner":       variablesReason,
 	"DeployRequest.Variables.Setting":     variablesReason,

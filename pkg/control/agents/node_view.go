@@ -84,7 +84,8 @@ func serviceView(svc *api.Service) *api.Service {
 			Name: spec.Name, Alias: spec.Alias, Mode: spec.Mode, Replicas: spec.Replicas, Ports: spec.Ports, Expose: spec.Expose,
 			Networks: spec.Networks, NetworkAliases: spec.NetworkAliases, Links: spec.Links, EndpointMode: spec.EndpointMode,
 			Balance: spec.Balance, Return: spec.Return, HTTP: spec.HTTP, Restart: spec.Restart, Canary: spec.Canary,
-			Connections: spec.Connections, Exempt: spec.Exempt, Reach: spec.Reach, FailOnErrors: spec.FailOnErrors, DependsOn: spec.DependsOn,
+			Connections: spec.Connections, Exempt: spec.Exempt, Reach: spec.Reach, DependsOn: spec.DependsOn,
+			FailOnErrors: spec.FailsOnErrors(), IgnoreErrors: !spec.FailsOnErrors(), // a node of 0.6.0 reads only the first
 			Task: api.TaskSpec{Hostname: spec.Task.Hostname, NetworkMode: spec.Task.NetworkMode, Door: spec.Task.Door, StopGrace: spec.Task.StopGrace},
 		},
 	}
@@ -94,7 +95,7 @@ func serviceView(svc *api.Service) *api.Service {
 	if domain := spec.Task.Options().Domainname; domain != "" {
 		view.Spec.Task.Container = &api.ContainerOptions{Domainname: domain}
 	}
-	if svc.Update.Running() && (len(spec.HTTP) > 0 || spec.FailOnErrors) {
+	if svc.Update.Running() && (len(spec.HTTP) > 0 || spec.FailsOnErrors()) {
 		view.Update = &api.UpdateStatus{State: svc.Update.State}
 	}
 	if svc.InCanary() {

@@ -22,7 +22,7 @@ var harmlessFields = map[string]string{
 	"FileSpec":    "Class Labels Data External",
 	"Pull":        "Policy After",
 	"MirrorSpec":  "Size SelfFlush", // there are no quotas for plain volumes either
-	"ServiceSpec": "Labels Mode Replicas MaxConcurrent Task EndpointMode Balance Return Expose ManyWriters FailOnErrors Canary Job " +
+	"ServiceSpec": "Labels Mode Replicas MaxConcurrent Task EndpointMode Balance Return Expose ManyWriters FailOnErrors IgnoreErrors Canary Job " +
 		"Placement Update Rollback Restart ProgressDeadline Ports HTTP DependsOn Backups Connections Exempt Reach",
 	"Rate":   "Count Per Burst",
 	"Reach":  "Learn Targets", // it only narrows what the service's networks allow

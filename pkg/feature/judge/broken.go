@@ -48,20 +48,34 @@ func failing(rounds []round, running []api.Index, wasBroken bool, now time.Time)
 	return fmt.Sprintf("%s of its recent requests got a 5xx response (%.0f of %.0f)", overview.Percent(all.value()), all.bad, all.of)
 }
 
-// problems returns the services that fail their clients.
+// whyBroken is failing for a service at the latest round. The caller holds the lock. A service has not been broken
+// before if one of the versions of that time has ended.
+func (l *ledger) whyBroken(id api.ServiceID, running []api.Index) string {
+	hasEnded := func(v api.Index) bool { return !slices.Contains(running, v) }
+	wasBroken := len(l.broken[id]) > 0 && !slices.ContainsFunc(l.broken[id], hasEnded)
+	return failing(l.rounds[id], running, wasBroken, l.latest)
+}
+
+// problems returns the services that fail their clients. It judges them again, because a deploy or a rollback may have
+// ended the failing version since the latest round.
 func (l *ledger) problems(snap *api.Snapshot, _ time.Time) (problems []api.Problem) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if len(l.broken) == 0 {
+		return nil
+	}
+	running := runningVersions(snap)
 	for _, id := range api.SortedKeys(l.broken) {
 		svc := snap.Services[id]
-		if svc == nil {
+		why := l.whyBroken(id, running[id])
+		if svc == nil || why == "" {
 			continue
 		}
 		do := fmt.Sprintf("`orch service logs --access %[1]s` lists the requests, and `orch service logs %[1]s` has the output of its tasks", svc.Spec.Name)
 		if svc.HasPreviousTasks() {
 			do += fmt.Sprintf("; if the last update is the cause, run `orch service rollback %s`", svc.Spec.Name)
 		}
-		problems = append(problems, api.Problem{Kind: api.KindService, Name: svc.Spec.Name, Code: api.ProblemFailsClients, Why: l.broken[id], Do: do, FailsClients: true})
+		problems = append(problems, api.Problem{Kind: api.KindService, Name: svc.Spec.Name, Code: api.ProblemFailsClients, Why: why, Do: do, FailsClients: true})
 	}
 	return problems
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/wait"
 )
 
 const (
@@ -30,8 +31,8 @@ func (o outcome) plus(other outcome) outcome {
 
 // round has the outcomes of a service's tasks between two answers of the nodes, by Task.SpecVersion.
 type round struct {
-	end      time.Time
-	versions map[api.Index]outcome
+	begin, end time.Time
+	versions   map[api.Index]outcome
 }
 
 // of returns the sum of some versions.
@@ -46,11 +47,14 @@ func (r round) of(include func(api.Index) bool) (sum outcome) {
 
 // ledger is a manager's memory of what clients have got. It reads no clock. Its zero value is empty.
 type ledger struct {
+	added wait.Signal // after each round
+
 	mu      sync.Mutex
+	latest  time.Time                        // the end of the latest round
 	totals  map[api.NodeID]*api.ClientTotals // the latest answers
 	holders map[netip.Addr]*api.Task         // of the addresses, at the latest round
 	rounds  map[api.ServiceID][]round        // oldest first; only those with clients
-	broken  map[api.ServiceID]string         // why
+	broken  map[api.ServiceID][]api.Index    // the versions that ran when the service was last found broken
 }
 
 // add records a round. A node's first answer only sets its starting point.
@@ -61,17 +65,19 @@ func (l *ledger) add(snap *api.Snapshot, answers map[api.NodeID]*api.ClientTotal
 		l.totals, l.rounds = make(map[api.NodeID]*api.ClientTotals), make(map[api.ServiceID][]round)
 	}
 	for id, versions := range l.increase(snap, answers) {
-		l.rounds[id] = append(l.rounds[id], round{now, versions})
+		l.rounds[id] = append(l.rounds[id], round{l.latest, now, versions})
 	}
+	l.latest = now
 	maps.Copy(l.totals, answers)
 	maps.DeleteFunc(l.totals, func(id api.NodeID, _ *api.ClientTotals) bool { return snap.Nodes[id] == nil })
 
-	running, broken := runningVersions(snap), make(map[api.ServiceID]string)
+	running := runningVersions(snap)
+	broken := make(map[api.ServiceID][]api.Index)
 	for id, rounds := range l.rounds {
 		if l.rounds[id] = kept(snap.Services[id], rounds, now); len(l.rounds[id]) == 0 {
 			delete(l.rounds, id)
-		} else if why := failing(l.rounds[id], running[id], l.broken[id] != "", now); why != "" {
-			broken[id] = why
+		} else if l.whyBroken(id, running[id]) != "" {
+			broken[id] = running[id]
 		}
 	}
 	l.broken = broken
@@ -126,16 +132,18 @@ func holdersOf(snap *api.Snapshot) map[netip.Addr]*api.Task {
 	return holders
 }
 
-// runningVersions returns the versions of each service that have a running task.
+// runningVersions returns the versions of each service that have a running task, apart from those that are stopping.
 func runningVersions(snap *api.Snapshot) map[api.ServiceID][]api.Index {
 	running := make(map[api.ServiceID][]api.Index)
 	for _, t := range snap.Tasks {
-		if t.Status.State == api.TaskRunning && !slices.Contains(running[t.ServiceID], t.SpecVersion) {
+		if runs(t) && !slices.Contains(running[t.ServiceID], t.SpecVersion) {
 			running[t.ServiceID] = append(running[t.ServiceID], t.SpecVersion)
 		}
 	}
 	return running
 }
+
+func runs(t *api.Task) bool { return t.Status.State == api.TaskRunning && t.Desired == api.DesiredRun }
 
 // kept returns the rounds that are still needed. An update keeps those of its old tasks, however long it takes.
 func kept(svc *api.Service, rounds []round, now time.Time) []round {

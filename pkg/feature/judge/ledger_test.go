@@ -18,13 +18,14 @@ type scene struct {
 	ledger
 	snap        *api.Snapshot
 	now         time.Time
+	interval    time.Duration // between rounds
 	responses   map[api.TaskID]api.Responses
 	connections api.Connections // to addr
 }
 
 // newScene has the task "old", of version 1.
 func newScene() *scene {
-	s := &scene{now: time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC), responses: make(map[api.TaskID]api.Responses)}
+	s := &scene{now: time.Date(2030, 1, 2, 12, 0, 0, 0, time.UTC), interval: restInterval, responses: make(map[api.TaskID]api.Responses)}
 	s.snap = (&api.Snapshot{}).With([]api.Change{
 		{Node: &api.Node{ID: "n"}}, {Service: &api.Service{ID: "s", Spec: api.ServiceSpec{Name: "web"}, SpecVersion: 1}},
 	})
@@ -34,9 +35,10 @@ func newScene() *scene {
 }
 
 func (s *scene) task(id api.TaskID, version api.Index, state api.TaskState) {
-	t := &api.Task{ID: id, ServiceID: "s", SpecVersion: version, Status: api.TaskStatus{State: state}}
+	t := &api.Task{ID: id, ServiceID: "s", Desired: api.DesiredRun, SpecVersion: version, Status: api.TaskStatus{State: state}}
 	if state == api.TaskRunning {
 		t.Endpoint = api.Endpoint{Addr: addr, State: api.EndpointReady}
+		t.ReadySince = s.now
 	}
 	s.snap = s.snap.With([]api.Change{{Task: t}})
 }
@@ -50,7 +52,7 @@ func (s *scene) update() {
 	s.task("new", 2, api.TaskRunning)
 }
 
-// pass adds rounds of 5 seconds, each with these outcomes.
+// pass adds rounds, each with these outcomes.
 func (s *scene) pass(rounds int, each map[api.TaskID]outcome) {
 	for range rounds {
 		for task, o := range each {
@@ -61,14 +63,14 @@ func (s *scene) pass(rounds int, each map[api.TaskID]outcome) {
 		for task, r := range s.responses {
 			totals.Responses = append(totals.Responses, api.TaskResponses{Responder: api.Responder{Service: "web", Task: task}, Responses: r})
 		}
-		s.now = s.now.Add(restInterval)
+		s.now = s.now.Add(s.interval)
 		s.add(s.snap, map[api.NodeID]*api.ClientTotals{"n": totals}, s.now)
 	}
 }
 
 // judge stores the verdicts, and returns the service's.
 func (s *scene) judge() *api.Verdict {
-	s.snap = s.snap.With(s.verdicts(s.snap))
+	s.snap = s.snap.With(s.judgements(s.snap, s.now))
 	return s.snap.Services["s"].Update.Verdict
 }
 
@@ -116,8 +118,12 @@ func TestMendedByUpdate(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 	s.update()
-	if s.pass(1, nil); len(s.problems(s.snap, time.Time{})) > 0 {
-		t.Errorf("after the update: %v", s.problems(s.snap, time.Time{}))
+	if got := s.problems(s.snap, s.now); len(got) > 0 {
+		t.Errorf("after the update, before the next round: %v", got)
+	}
+	s.pass(1, map[api.TaskID]outcome{"new": got(7, 100)})
+	if got := s.problems(s.snap, s.now); len(got) > 0 {
+		t.Errorf("with too few errors to break the new version: %v", got)
 	}
 	s.snap = s.snap.With([]api.Change{{Service: s.snap.Services["s"], Delete: true}})
 	if s.pass(1, nil); len(s.rounds) > 0 {
@@ -131,8 +137,8 @@ func TestLongUpdate(t *testing.T) {
 	s.pass(10, map[api.TaskID]outcome{"old": got(0, 100)})
 	s.update()
 	s.pass(2*maxRounds, map[api.TaskID]outcome{"new": timed(0, 1, time.Second)})
-	if v := s.judge(); v == nil || v.Errors || len(s.rounds["s"]) != 10+maxRounds || len(s.verdicts(s.snap)) > 0 {
-		t.Errorf("%+v, with %d rounds, and then %v", v, len(s.rounds["s"]), s.verdicts(s.snap))
+	if v := s.judge(); v == nil || v.Errors || len(s.rounds["s"]) != 10+maxRounds || len(s.judgements(s.snap, s.now)) > 0 {
+		t.Errorf("%+v, with %d rounds, and then %v", v, len(s.rounds["s"]), s.judgements(s.snap, s.now))
 	}
 	s.pass(1, map[api.TaskID]outcome{"new": got(100, 100)})
 	if v := s.judge(); v == nil || !v.Errors {
@@ -155,7 +161,7 @@ func TestAddressUsedAgain(t *testing.T) {
 	}
 	s.connections = api.Connections{}
 	s.pass(1, map[api.TaskID]outcome{"new": connected(20, 20)})
-	want := &api.Verdict{Errors: true, Why: "the new tasks fail more clients: refused or reset connections are 100% (20 of 20), against 0% (0 of 500) of the old tasks"}
+	want := &api.Verdict{Errors: true, Unpaired: true, Why: "the new tasks fail more clients: refused or reset connections are 100% (20 of 20), against 0% (0 of 500) of the old tasks"}
 	if diff := cmp.Diff(want, s.judge()); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}

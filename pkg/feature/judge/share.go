@@ -51,10 +51,17 @@ func (c *comparison) add(next, old share) {
 	c.variance += next.of * old.of * both.value() * (1 - both.value()) / (both.of - 1)
 }
 
-// score is the new tasks' excess of bad ones, in standard deviations.
+// usual is the share of bad ones that the new tasks would have if they were like the old ones.
+func (c *comparison) usual() float64 { return c.expected / max(c.new.of, 1) }
+
+// rise is how much larger the new tasks' share of bad ones is than usual.
+func (c *comparison) rise() float64 { return c.new.value() - c.usual() }
+
+// score is the new tasks' excess of bad ones, in standard deviations. Half a client is taken off, because the normal
+// distribution understates the chance of small counts.
 func (c *comparison) score() float64 {
 	if c.variance == 0 {
 		return 0
 	}
-	return c.excess / math.Sqrt(c.variance)
+	return (c.excess - 0.5) / math.Sqrt(c.variance)
 }

@@ -13,17 +13,22 @@ const (
 	// The new tasks are clearly worse if all of this holds:
 	minClients = 10   // they had this many requests or connections,
 	minBad     = 5    // this many were bad,
-	minScore   = 3.5  // chance explains that once in 4,000 comparisons,
 	minRise    = 0.02 // and the share of bad ones has risen by this much. It has also doubled, or risen by largeRise.
 	largeRise  = 0.25
+	// The comparison's score must also reach one of these. Beside the many clients of the minutes before, the score
+	// of a few unpaired clients is less like a normal distribution.
+	pairedScore   = 4
+	unpairedScore = 5
 
 	// A response is slow if it takes slowFactor times the old tasks' median, and at least slowBy longer.
 	slowFactor = 2
 	slowBy     = 100 * time.Millisecond
 
-	// The old tasks' last lastClients show that an outage had begun, if they were worse than the earlier ones by lastScore.
+	// The old tasks' last lastClients show that an outage had begun, if their share of bad ones has risen by outageRise.
+	// That also takes outageScore, unless the new tasks have served beside them.
 	lastClients = 20
-	lastScore   = 2
+	outageRise  = 0.1
+	outageScore = 2
 )
 
 // judged reports whether a service's update may still get a verdict, or a graver one. A rollback gets none, because
@@ -33,17 +38,23 @@ func judged(svc *api.Service) bool {
 	return u.Running() && !u.IsRollback() && svc.Editable() == nil && (u.Verdict == nil || !u.Verdict.Errors)
 }
 
-// verdicts returns the services whose updates have a new verdict.
-func (l *ledger) verdicts(snap *api.Snapshot) (changes []api.Change) {
+// judgements returns the services whose updates have a new verdict, or begin or cease to await clients.
+func (l *ledger) judgements(snap *api.Snapshot, now time.Time) (changes []api.Change) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, svc := range api.Sorted(snap.Services) {
 		if !judged(svc) {
 			continue
 		}
-		if v := verdict(periodsOf(svc, l.rounds[svc.ID])); v != nil && (svc.Update.Verdict == nil || v.Errors) {
-			next, update := *svc, *svc.Update
-			update.Verdict, next.Update = v, &update
+		update := *svc.Update
+		periods := periodsOf(svc, l.rounds[svc.ID])
+		if v := verdict(periods); v != nil && (update.Verdict == nil || v.Errors) {
+			update.Verdict = v
+		}
+		next := *svc
+		next.Update = &update
+		update.AwaitsClients = l.awaitsClients(snap, &next, periods, now)
+		if update != *svc.Update {
 			changes = append(changes, api.Change{Service: &next})
 		}
 	}
@@ -53,88 +64,134 @@ func (l *ledger) verdicts(snap *api.Snapshot) (changes []api.Change) {
 // period is a round, from the view of an update.
 type period struct{ new, old outcome }
 
-// periodsOf leaves out the new tasks' outcomes from before the update was resumed.
+// periodsOf leaves out the new tasks' outcomes from before the update was resumed, with the round that had begun by then.
 func periodsOf(svc *api.Service, rounds []round) []period {
+	isResumed := !svc.Update.Since.Equal(svc.Update.StartedAt)
 	periods := make([]period, len(rounds))
 	for i, r := range rounds {
 		periods[i].old = r.of(func(v api.Index) bool { return v < svc.SpecVersion })
-		if r.end.After(svc.Update.Since) {
+		if r.end.After(svc.Update.Since) && (!isResumed || !r.begin.Before(svc.Update.Since)) {
 			periods[i].new = r.versions[svc.SpecVersion]
 		}
 	}
 	return periods
 }
 
+// failures are the ways in which a client can fail.
+var failures = []struct {
+	measure
+	what string
+}{
+	{serverErrors, "5xx responses"}, {refusedRequests, "refused requests"}, {failedConnections, "refused or reset connections"},
+}
+
 // verdict returns nil unless the new tasks are clearly worse than the old ones.
 func verdict(periods []period) *api.Verdict {
-	for _, kind := range []struct {
-		measure
-		what string
-	}{
-		{serverErrors, "5xx responses"}, {refusedRequests, "refused requests"}, {failedConnections, "refused or reset connections"},
-	} {
-		if c := compare(periods, kind.measure); c.clearlyWorse() {
-			return &api.Verdict{Errors: true, Why: fmt.Sprintf("the new tasks fail more clients: %s are %v, against %v of the old tasks", kind.what, c.new, c.old)}
+	var found *api.Verdict
+	for _, kind := range failures {
+		why := func(c comparison) string {
+			return fmt.Sprintf("the new tasks fail more clients: %s are %v, against %v of the old tasks", kind.what, c.new, c.old)
+		}
+		paired, unpaired := compare(periods, kind.measure)
+		if paired.clearlyWorse(pairedScore) {
+			return &api.Verdict{Errors: true, Why: why(paired)}
+		}
+		if found == nil && unpaired.clearlyWorse(unpairedScore) {
+			found = &api.Verdict{Errors: true, Unpaired: true, Why: why(unpaired)}
 		}
 	}
+	if found != nil {
+		return found
+	}
+	return verdictOnTimes(periods)
+}
+
+// verdictOnTimes returns nil unless most responses of the new tasks are clearly slower.
+func verdictOnTimes(periods []period) *api.Verdict {
 	var next, old api.Responses
 	for _, p := range periods {
 		next, old = next.Plus(p.new.Responses), old.Plus(p.old.Responses)
 	}
 	usual := old.Quantile(0.5)
 	slow := func(o outcome) share { return newShare(o.Slower(max(slowFactor*usual, usual+slowBy)), o.Count()) }
-	if c := compare(periods, slow); c.clearlyWorse() && c.new.value() > 0.5 {
-		times := func(r api.Responses) string {
-			return fmt.Sprintf("median %s, p99 %s (%d requests)", overview.ResponseTime(r.Quantile(0.5)), overview.ResponseTime(r.Quantile(0.99)), r.Count())
-		}
-		return &api.Verdict{Why: fmt.Sprintf("the new tasks respond more slowly: %s, against %s of the old tasks", times(next), times(old))}
+	isSlower := func(c comparison) bool { return c.clearlyWorse(pairedScore) && c.new.value() > 0.5 }
+	if paired, unpaired := compare(periods, slow); !isSlower(paired) && !isSlower(unpaired) {
+		return nil
 	}
-	return nil
+	times := func(r api.Responses) string {
+		return fmt.Sprintf("median %s, p99 %s (%d requests)", overview.ResponseTime(r.Quantile(0.5)), overview.ResponseTime(r.Quantile(0.99)), r.Count())
+	}
+	return &api.Verdict{Why: fmt.Sprintf("the new tasks respond more slowly: %s, against %s of the old tasks", times(next), times(old))}
 }
 
-// compare compares new and old tasks in each period in which both had clients. The new tasks' other periods are
-// compared with the old tasks' other periods, such as the minutes before the update.
-func compare(periods []period, m measure) (c comparison) {
-	var newAlone, oldAlone share
+// compare pairs the new tasks' clients with the old tasks' clients of the same period, or else of the next period that
+// has any. The clients after the old tasks' last one are unpaired. They are compared with all clients of the old tasks,
+// such as those of the minutes before the update, unless an outage had begun.
+func compare(periods []period, m measure) (paired, unpaired comparison) {
+	var rest, allOld share
 	var olds []share
+	var bothFailed share // all clients of the old tasks' last period, if both versions failed some
 	for _, p := range periods {
-		next, old := m(p.new), m(p.old)
-		switch olds = append(olds, old); {
-		case old.of == 0:
-			newAlone = newAlone.plus(next)
-		case next.of == 0:
-			oldAlone = oldAlone.plus(old)
-		default:
-			c.add(next, old)
+		rest = rest.plus(m(p.new))
+		old := m(p.old)
+		if old.of == 0 {
+			continue
 		}
+		paired.add(rest, old)
+		bothFailed = share{}
+		if rest.bad > 0 && old.bad > 0 {
+			bothFailed = rest.plus(old)
+		}
+		rest = share{}
+		allOld = allOld.plus(old)
+		olds = append(olds, old)
 	}
-	if last, outage := ending(olds); outage || oldAlone.of < last.of {
-		oldAlone = last
+	failedTogether := bothFailed.value()-allOld.value() >= outageRise
+	if rest.of == 0 || failedTogether || endsInOutage(olds, allOld, paired.new.of > 0) {
+		return paired, comparison{}
 	}
-	c.add(newAlone, oldAlone)
-	return c
+	unpaired.add(rest, allOld)
+	unpaired.expected = rest.of * worstEnding(olds, allOld)
+	return paired, unpaired
 }
 
-// ending returns the old tasks' last clients, and whether those fared worse than the earlier ones. Then something that
-// both versions need has failed, and the good minutes before are no measure for the new tasks.
-func ending(olds []share) (last share, outage bool) {
-	var earlier share
+// endsInOutage reports whether the old tasks' last clients fared worse than the earlier ones. Then something that both
+// versions need has failed, and the good minutes before are no measure for the new tasks. If those have served beside
+// the old tasks, a single failure is enough: it may be all that the last old task saw of the outage.
+func endsInOutage(olds []share, all share, servedBeside bool) bool {
+	var last share
 	for _, s := range slices.Backward(olds) {
-		if last.of < lastClients {
-			last = last.plus(s)
-		} else {
-			earlier = earlier.plus(s)
+		last = last.plus(s)
+		var c comparison
+		c.add(last, share{all.bad - last.bad, all.of - last.of})
+		if c.rise() >= outageRise && (servedBeside || c.score() >= outageScore) {
+			return true
+		}
+		if last.of >= lastClients {
+			break
 		}
 	}
-	var c comparison
-	c.add(last, earlier)
-	return last, last.bad > 1 && c.score() >= lastScore
+	return false
 }
 
-func (c *comparison) clearlyWorse() bool {
+// worstEnding returns the largest share of bad ones that the old tasks had from some period on, in at least lastClients.
+// So errors that began a minute ago are not diluted by the minutes before.
+func worstEnding(olds []share, all share) float64 {
+	worst := all.value()
+	var last share
+	for _, s := range slices.Backward(olds) {
+		last = last.plus(s)
+		if last.of >= lastClients {
+			worst = max(worst, last.value())
+		}
+	}
+	return worst
+}
+
+func (c *comparison) clearlyWorse(minScore float64) bool {
 	if c.new.of < minClients || c.new.bad < minBad || c.score() < minScore {
 		return false
 	}
-	is, usual := c.new.value(), c.expected/c.new.of
-	return is-usual >= largeRise || is-usual >= minRise && is >= 2*usual
+	hasDoubled := c.rise() >= max(minRise, c.usual())
+	return hasDoubled || c.rise() >= largeRise
 }

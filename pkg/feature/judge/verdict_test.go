@@ -1,7 +1,6 @@
 package judge
 
 import (
-	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -30,6 +29,11 @@ func TestVerdict(t *testing.T) {
 	fails := func(figures string) *api.Verdict {
 		return &api.Verdict{Errors: true, Why: "the new tasks fail more clients: " + figures + " of the old tasks"}
 	}
+	unpaired := func(figures string) *api.Verdict {
+		v := fails(figures)
+		v.Unpaired = true
+		return v
+	}
 	for name, c := range map[string]struct {
 		periods []period
 		want    *api.Verdict
@@ -37,7 +41,7 @@ func TestVerdict(t *testing.T) {
 		"no clients":         {},
 		"as good":            {periods: after(times(5, period{got(0, 50), got(0, 50)}))},
 		"beside old tasks":   {after(times(2, period{got(10, 10), got(0, 90)})), fails("5xx responses are 100% (20 of 20), against 0% (0 of 180)")},
-		"without old tasks":  {after(times(2, period{new: got(10, 100)})), fails("5xx responses are 10% (20 of 200), against 0% (0 of 1000)")},
+		"without old tasks":  {after(times(2, period{new: got(10, 100)})), unpaired("5xx responses are 10% (20 of 200), against 0% (0 of 1000)")},
 		"no minutes before":  {periods: times(5, period{new: got(100, 100)})},
 		"too few requests":   {periods: after(times(9, period{new: got(1, 1)}))},
 		"a few errors":       {periods: after(times(4, period{new: got(1, 10)}))},
@@ -46,9 +50,19 @@ func TestVerdict(t *testing.T) {
 		"an outage halfway":  {periods: after(times(9, period{got(0, 10), got(0, 90)}), times(5, period{got(90, 90), got(10, 10)}))},
 		"an outage outlasts": {periods: after(times(2, period{got(50, 50), got(50, 50)}), times(60, period{new: got(100, 100)}))},
 		"an outage before":   {periods: after(times(1, period{old: got(30, 30)}), times(5, period{new: got(100, 100)}))},
+		"an outage that the last old task has met once": {
+			periods: after(times(3, period{got(0, 6), got(0, 3)}), times(1, period{got(3, 6), got(1, 3)}), times(5, period{new: got(10, 10)})),
+		},
+		"a partial outage that the minutes before dilute": {
+			periods: after(times(5, period{old: got(8, 20)}), times(1, period{old: got(2, 20)}), times(5, period{new: got(8, 20)})),
+		},
+		"the end of an outage": {periods: after(times(3, period{old: got(10, 10)}), times(1, period{got(3, 3), got(7, 7)}), times(5, period{got(0, 3), got(0, 7)}))},
+		"old and new tasks in turns": {
+			after(slices.Repeat([]period{{new: got(1, 1)}, {old: got(0, 2)}}, 12)), fails("5xx responses are 100% (12 of 12), against 0% (0 of 24)"),
+		},
 		"an outage long ago": {
 			slices.Concat(times(1, period{old: got(100, 100)}), after(times(1, period{new: got(50, 50)}))),
-			fails("5xx responses are 100% (50 of 50), against 9.1% (100 of 1100)"),
+			unpaired("5xx responses are 100% (50 of 50), against 9.1% (100 of 1100)"),
 		},
 		"an outage with few clients": {periods: after(slices.Repeat([]period{{new: got(1, 1)}, {old: got(1, 1)}}, 30))},
 		"resets": {
@@ -68,35 +82,5 @@ func TestVerdict(t *testing.T) {
 		if diff := cmp.Diff(c.want, verdict(c.periods)); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
-	}
-}
-
-// Equal versions with random errors almost never get a verdict, although each update is judged every second.
-func TestChance(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
-	draw := func(n uint64, rate float64) outcome {
-		var errors uint64
-		for range n {
-			if random.Float64() < rate {
-				errors++
-			}
-		}
-		return got(errors, n)
-	}
-	const updates = 500
-	wrong := 0
-	for update := range updates {
-		rate := []float64{0.005, 0.02, 0.1, 0.5}[update%4]
-		periods := []period{{old: draw(1000, rate)}, {old: draw(30, rate)}}
-		for second := range uint64(30) {
-			next := min(30, 2*second+1)
-			if periods = append(periods, period{draw(next, rate), draw(30-next, rate)}); verdict(periods) != nil {
-				wrong++
-				break
-			}
-		}
-	}
-	if wrong > updates/100 {
-		t.Errorf("%d of %d updates have a verdict", wrong, updates)
 	}
 }

@@ -63,18 +63,19 @@ func TestWhoIsEjectedAtAPort(t *testing.T) {
 			more(svc)
 		}
 	}
-	strict := func(svc *api.Service) { svc.Spec.FailOnErrors = true }
+	byDefault := func(*api.Service) {}
+	lax := func(svc *api.Service) { svc.Spec.IgnoreErrors = true }
 	for name, test := range map[string]struct {
 		change  func(*api.Service)
 		ejected bool
 	}{
-		"by default":                       {nil, true},
-		"with affinity":                    {func(svc *api.Service) { svc.Spec.Balance.Affinity = api.AffinityClient }, true},
-		"eject: false":                     {func(svc *api.Service) { svc.Spec.Balance.KeepOutliers = true }, false},
-		"in an update":                     {updating(api.UpdateRunning, func(*api.Service) {}), true},
-		"in an update with fail_on_errors": {updating(api.UpdateRunning, strict), false},
-		"in its rollback":                  {updating(api.RollbackRunning, strict), true},
-		"after it has paused":              {updating(api.UpdatePaused, strict), true},
+		"by default":                 {nil, true},
+		"with affinity":              {func(svc *api.Service) { svc.Spec.Balance.Affinity = api.AffinityClient }, true},
+		"eject: false":               {func(svc *api.Service) { svc.Spec.Balance.KeepOutliers = true }, false},
+		"in an update":               {updating(api.UpdateRunning, byDefault), false},
+		"with fail_on_errors: false": {updating(api.UpdateRunning, lax), true},
+		"in its rollback":            {updating(api.RollbackRunning, byDefault), true},
+		"after it has paused":        {updating(api.UpdatePaused, byDefault), true},
 		"a canary": {updating(api.UpdateRunning, func(svc *api.Service) {
 			svc.Update.Canary, svc.Spec.Canary = true, &api.Canary{Percent: 30}
 		}), false},

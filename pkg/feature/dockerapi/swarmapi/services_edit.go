@@ -280,7 +280,7 @@ func (d *serviceDraft) update(p *change.Plan, rollback bool) error {
 	case rollback && !next.Spec.Mode.Job() && !goesOn:
 		action = api.ActionRollingBack
 		next.Update = &api.UpdateStatus{State: api.RollbackRunning, Message: api.ReasonRequested.Text(), StartedAt: now, Since: now, Undoes: old.Meta.Modified}
-	case !u.Paused() || u.Reason() == api.ReasonRequested:
+	case !u.Paused() || u.Reason() == api.ReasonRequested || next.PausedByErrors():
 	case u.IsRollback(): // as in Swarm, any update tries again
 		next = next.WithUpdate(api.RollbackRunning, u.Message, now)
 	default:

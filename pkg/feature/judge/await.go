@@ -1,0 +1,92 @@
+package judge
+
+import (
+	"slices"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/find"
+)
+
+// An update replaces its next task as soon as the first new one is ready, which is long before a verdict. So the
+// update of a busy service awaits the first clients of its new tasks, and more clients if those have failed.
+
+const (
+	// A service is busy if each of its tasks had firstClients within busyWindow, on average.
+	busyWindow = 3 * time.Second
+	// The update of a busy service awaits firstClients, for firstWait or its monitor time at most.
+	firstClients = 3
+	firstWait    = 5 * time.Second
+
+	// New tasks are suspect if suspectBad clients have failed, and their share has risen by largeRise.
+	// The update then awaits a verdict, for suspectWait at most.
+	suspectBad  = 2
+	suspectWait = 20 * time.Second
+)
+
+// awaitsClients returns api.UpdateStatus.AwaitsClients for a running update. The caller holds the lock.
+func (l *ledger) awaitsClients(snap *api.Snapshot, svc *api.Service, periods []period, now time.Time) bool {
+	monitor := svc.Rules().Monitor
+	if len(periods) == 0 || monitor == 0 || svc.InCanary() {
+		return false
+	}
+	if !svc.Spec.FailsOnErrors() || svc.FailsClients() {
+		return false
+	}
+	tasks := find.Tasks(snap, svc.ID)
+	waited := servedFor(svc, tasks, now)
+	if waited < suspectWait && isSuspect(periods) {
+		return true
+	}
+	return waited < min(firstWait, monitor) && l.lacksFirstClients(svc.ID, tasks, periods)
+}
+
+// servedFor returns the time since an update's first new task became ready, or since the update was resumed.
+func servedFor(svc *api.Service, tasks []*api.Task, now time.Time) (longest time.Duration) {
+	for _, t := range tasks {
+		if t.SpecVersion == svc.SpecVersion && !t.WorksSince().IsZero() {
+			longest = max(longest, now.Sub(t.WorksSince()))
+		}
+	}
+	return min(longest, now.Sub(svc.Update.Since))
+}
+
+// lacksFirstClients reports whether a service is busy with requests or connections, of which its new tasks have had too few.
+func (l *ledger) lacksFirstClients(id api.ServiceID, tasks []*api.Task, periods []period) bool {
+	var recent, next outcome
+	for _, r := range l.rounds[id] {
+		if l.latest.Sub(r.end) < busyWindow {
+			recent = recent.plus(r.of(func(api.Index) bool { return true }))
+		}
+	}
+	for _, p := range periods {
+		next = next.plus(p.new)
+	}
+	running := 0
+	for _, t := range tasks {
+		if runs(t) {
+			running++
+		}
+	}
+	busy := float64(firstClients * max(running, 1))
+	lacks := func(m measure) bool { return m(recent).of >= busy && m(next).of < firstClients }
+	return lacks(refusedRequests) || lacks(failedConnections) // these count all requests, and all connections
+}
+
+// isSuspect reports whether the new tasks look much worse than the old tasks did with their lastClients. Chance may
+// still explain that.
+func isSuspect(periods []period) bool {
+	for _, kind := range failures {
+		var next, old share
+		for _, p := range slices.Backward(periods) {
+			next = next.plus(kind.measure(p.new))
+			if old.of < lastClients {
+				old = old.plus(kind.measure(p.old))
+			}
+		}
+		if old.of > 0 && next.bad >= suspectBad && next.value()-old.value() >= largeRise {
+			return true
+		}
+	}
+	return false
+}
