@@ -40,15 +40,16 @@ func (s *simulation) requests() (all []request) {
 	return all
 }
 
-// addOutage lets an outage begin before the update or in it, so that it hits at least one request of an old task.
-func (s *simulation) addOutage(requests []request) {
+// addOutage lets an outage begin before the update or in it, at least margin before the last request of an old task.
+// A later one cannot be told from a fault of the new version.
+func (s *simulation) addOutage(requests []request, margin float64) {
 	var lastOld float64
 	for _, r := range requests {
 		if !r.isNew {
 			lastOld = r.at
 		}
 	}
-	s.outageFrom = lastOld - s.random.Float64()*(simulatedReplicas*s.step+2)
+	s.outageFrom = lastOld - margin - s.random.Float64()*(simulatedReplicas*s.step+2)
 	s.outageUntil = s.outageFrom + 1 + s.random.Float64()*20
 }
 
@@ -92,18 +93,19 @@ func TestChance(t *testing.T) {
 		updates       int
 		rate, monitor float64
 		hasOutage     bool
+		margin        float64
 	}{
-		{"10 requests a second", 10000, 10, 5, false},
-		{"with an outage", 10000, 10, 5, true},
-		{"2 requests a second, and a monitor of 30 s", 3000, 2, 30, false},
-		{"100 requests a second, with an outage", 3000, 100, 5, true},
+		{name: "10 requests a second", updates: 10000, rate: 10, monitor: 5},
+		{name: "10 requests a second, with an outage", updates: 10000, rate: 10, monitor: 5, hasOutage: true},
+		{name: "2 requests a second, and a monitor of 30 s", updates: 5000, rate: 2, monitor: 30},
+		{name: "100 requests a second, with an outage", updates: 5000, rate: 100, monitor: 5, hasOutage: true, margin: 0.1},
 	} {
 		stopped := 0
 		for range c.updates {
 			s := simulation{random: random, rate: c.rate, monitor: c.monitor, errors: 0.2 * random.Float64(), step: 0.5 + 3*random.Float64()}
 			requests := s.requests()
 			if c.hasOutage {
-				s.addOutage(requests)
+				s.addOutage(requests, c.margin)
 			}
 			if s.isStopped(requests) {
 				stopped++
