@@ -11,6 +11,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/feature"
+	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
@@ -79,11 +80,22 @@ func (s stored) makeReturn(in change.Input) (*change.Plan, error) {
 	case target == 0:
 		return nil, errors.New("no earlier release has succeeded")
 	}
+	for _, svc := range find.Services(in.Snapshot, stack) {
+		if mayMeetOutage(svc) {
+			return nil, fmt.Errorf("an outage may be why %s fails its clients; if the release is the cause, run `orch stack rollback %s`", svc.Spec.Name, stack)
+		}
+	}
 	plan, err := s.returnTo(in, target)
 	if err != nil {
 		return nil, fmt.Errorf("%w; when that is fixed, run `orch stack rollback --to %d %s`", err, target, stack)
 	}
 	return plan, nil
+}
+
+// mayMeetOutage reports whether an update is paused by errors that no old task could have shared. Only an explicit
+// fail_on_errors lets these undo a release.
+func mayMeetOutage(svc *api.Service) bool {
+	return svc.PausedByErrors() && svc.Update.Verdict.Unpaired && !svc.Spec.FailOnErrors
 }
 
 func (s stored) returnTo(in change.Input, target int) (*change.Plan, error) {

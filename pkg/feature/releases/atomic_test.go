@@ -156,6 +156,33 @@ func TestAtomicLeavesALaterRelease(t *testing.T) {
 	equal(t, "why", "there is no automatic return: release 3 has changed the stack since", must(List(c.snap()))[1].NotReturned)
 }
 
+func TestAtomicAfterErrorsOfClients(t *testing.T) {
+	for name, tt := range map[string]struct {
+		isUnpaired, isExplicit bool
+		want                   string
+	}{
+		"beside old tasks":           {want: "v1"},
+		"perhaps an outage":          {isUnpaired: true, want: "v2"},
+		"an explicit fail_on_errors": {isUnpaired: true, isExplicit: true, want: "v1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t)
+			c.do(deploy(service("web", "v1")))
+			web := service("web", "v2")
+			web.FailOnErrors = tt.isExplicit
+			c.start(atomically(deploy(web)))
+			c.run(time.Second)
+			judged := *c.snap().ServiceByName("shop_web")
+			update := *judged.Update
+			update.Verdict = &api.Verdict{Why: "5xx", Errors: true, Unpaired: tt.isUnpaired}
+			judged.Update = &update
+			c.commit(api.Change{Service: &judged})
+			c.run(time.Minute)
+			equal(t, "tasks", []string{"shop_web " + tt.want}, c.running())
+		})
+	}
+}
+
 func TestFailedReturnIsNotReturned(t *testing.T) {
 	c := newCluster(t)
 	c.do(deploy(service("web", "v1")))
