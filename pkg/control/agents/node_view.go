@@ -85,7 +85,6 @@ func serviceView(svc *api.Service) *api.Service {
 			Networks: spec.Networks, NetworkAliases: spec.NetworkAliases, Links: spec.Links, EndpointMode: spec.EndpointMode,
 			Balance: spec.Balance, Return: spec.Return, HTTP: spec.HTTP, Restart: spec.Restart, Canary: spec.Canary,
 			Connections: spec.Connections, Exempt: spec.Exempt, Reach: spec.Reach, DependsOn: spec.DependsOn,
-			FailOnErrors: spec.FailsOnErrors(), IgnoreErrors: !spec.FailsOnErrors(), // a node of 0.6.0 reads only the first
 			Task: api.TaskSpec{Hostname: spec.Task.Hostname, NetworkMode: spec.Task.NetworkMode, Door: spec.Task.Door, StopGrace: spec.Task.StopGrace},
 		},
 	}
@@ -97,6 +96,8 @@ func serviceView(svc *api.Service) *api.Service {
 	}
 	if svc.Update.Running() && (len(spec.HTTP) > 0 || spec.FailsOnErrors()) {
 		view.Update = &api.UpdateStatus{State: svc.Update.State}
+		view.Spec.FailOnErrors = spec.FailsOnErrors() // a node of 0.6.0 knows no default
+		view.Spec.IgnoreErrors = !spec.FailsOnErrors()
 	}
 	if svc.InCanary() {
 		view.Update = &api.UpdateStatus{State: svc.Update.State, Canary: true}
