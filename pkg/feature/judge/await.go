@@ -12,8 +12,10 @@ import (
 // update of a busy service awaits the first clients of its new tasks, and more clients if those have failed.
 
 const (
-	// A service is busy if each of its tasks had firstClients within busyWindow, on average.
+	// A service is busy if each of its tasks had firstClients within busyWindow, on average. Once its update
+	// awaits clients, keptWindow applies, so that a stalled node does not end the wait.
 	busyWindow = 3 * time.Second
+	keptWindow = 30 * time.Second
 	// The update of a busy service awaits firstClients, for firstWait or its monitor time at most.
 	firstClients = 3
 	firstWait    = 5 * time.Second
@@ -25,7 +27,7 @@ const (
 )
 
 // awaitsClients returns api.UpdateStatus.AwaitsClients for a running update. The caller holds the lock.
-func (l *ledger) awaitsClients(snap *api.Snapshot, svc *api.Service, periods []period, now time.Time) bool {
+func (l *ledger) awaitsClients(snap *api.Snapshot, svc *api.Service, periods []period, acked api.Index, now time.Time) bool {
 	monitor := svc.Rules().Monitor
 	if len(periods) == 0 || monitor == 0 || svc.InCanary() {
 		return false
@@ -34,28 +36,48 @@ func (l *ledger) awaitsClients(snap *api.Snapshot, svc *api.Service, periods []p
 		return false
 	}
 	tasks := find.Tasks(snap, svc.ID)
-	waited := servedFor(svc, tasks, now)
+	waited := l.servedFor(svc, tasks, acked, now)
 	if waited < suspectWait && isSuspect(periods) {
 		return true
 	}
-	return waited < min(firstWait, monitor) && l.lacksFirstClients(svc.ID, tasks, periods)
+	return waited < min(firstWait, monitor) && l.lacksFirstClients(svc, tasks, periods)
 }
 
-// servedFor returns the time since an update's first new task became ready, or since the update was resumed.
-func servedFor(svc *api.Service, tasks []*api.Task, now time.Time) (longest time.Duration) {
-	for _, t := range tasks {
-		if t.SpecVersion == svc.SpecVersion && !t.WorksSince().IsZero() {
-			longest = max(longest, now.Sub(t.WorksSince()))
+// stopwatch has the time in which the new tasks of an update could get clients.
+type stopwatch struct {
+	since   time.Time // UpdateStatus.Since
+	looked  time.Time
+	elapsed time.Duration
+}
+
+// servedFor returns how long an update has had a new task that all nodes know. At most updateInterval counts between
+// two calls: a longer gap is a stall, in which the clients may have stalled too.
+func (l *ledger) servedFor(svc *api.Service, tasks []*api.Task, acked api.Index, now time.Time) time.Duration {
+	watch, started := l.watches[svc.ID]
+	if !started || !watch.since.Equal(svc.Update.Since) {
+		serves := func(t *api.Task) bool {
+			return t.SpecVersion == svc.SpecVersion && !t.WorksSince().IsZero() && t.Endpoint.Since <= acked
 		}
+		if !slices.ContainsFunc(tasks, serves) {
+			return 0
+		}
+		watch = stopwatch{since: svc.Update.Since, looked: now}
 	}
-	return min(longest, now.Sub(svc.Update.Since))
+	watch.elapsed += min(now.Sub(watch.looked).Abs(), updateInterval)
+	watch.looked = now
+	l.watches[svc.ID] = watch
+	return watch.elapsed
 }
 
 // lacksFirstClients reports whether a service is busy with requests or connections, of which its new tasks have had too few.
-func (l *ledger) lacksFirstClients(id api.ServiceID, tasks []*api.Task, periods []period) bool {
+func (l *ledger) lacksFirstClients(svc *api.Service, tasks []*api.Task, periods []period) bool {
+	recently := busyWindow
+	if svc.Update.AwaitsClients {
+		recently = keptWindow
+	}
 	var recent, next outcome
-	for _, r := range l.rounds[id] {
-		if l.latest.Sub(r.end) < busyWindow {
+	for _, r := range l.rounds[svc.ID] {
+		if l.latest.Sub(r.end) < recently {
 			recent = recent.plus(r.of(func(api.Index) bool { return true }))
 		}
 	}

@@ -59,7 +59,7 @@ func TestAwaitsClients(t *testing.T) {
 		"a good release":         {before: got(0, 10), each: clients{"new": got(0, 3), "other": got(0, 7)}, want: "w.."},
 		"a bad release":          {before: got(0, 10), each: bad, want: "wwwwFF"},
 		"beyond monitor":         {before: got(0, 10), each: clients{"new": got(1, 1), "other": got(0, 9)}, want: "wwwwwwwwwwF"},
-		"the clients have left":  {before: got(0, 10), want: "www.."},
+		"the clients have left":  {before: got(0, 10), want: "wwwww.."},
 		"none for the new task":  {before: got(0, 10), each: clients{"other": got(0, 10)}, want: "wwwww.."},
 		"an outage":              {before: got(0, 10), each: clients{"new": got(3, 3), "other": got(7, 7)}, want: "www....."},
 		"as bad as before":       {before: got(10, 10), each: clients{"new": got(3, 3), "other": got(7, 7)}, want: "w.."},
@@ -77,8 +77,31 @@ func TestAwaitsClients(t *testing.T) {
 func TestSuspicionEnds(t *testing.T) {
 	s := newRollout(got(0, 10), nil)
 	s.pass(1, clients{"new": got(3, 3), "other": got(0, 7)})
-	if got, want := s.follow(20, nil), "wwwwwwwwwwwwwwwwwww.."; got != want {
+	if got, want := s.follow(20, nil), "wwwwwwwwwwwwwwwwwwww."; got != want {
 		t.Errorf("%s, want %s", got, want)
+	}
+}
+
+// Neither a stall nor a node that is slow to learn of the new task uses up the wait.
+func TestSlowCluster(t *testing.T) {
+	s := newRollout(got(0, 10), nil)
+	s.judge()
+	s.interval = 10 * time.Second
+	if got := s.follow(1, nil); got != "ww" {
+		t.Errorf("after a stall: %s", got)
+	}
+
+	s = newRollout(got(0, 10), nil)
+	unknown := *s.snap.Tasks["new"]
+	unknown.Endpoint.Since = s.acked + 1
+	s.snap = s.snap.With([]api.Change{{Task: &unknown}})
+	onlyOld := clients{"other": got(0, 10)}
+	if got := s.follow(7, onlyOld); got != "wwwwwwww" {
+		t.Errorf("before all nodes know the task: %s", got)
+	}
+	s.acked++
+	if got := s.follow(5, onlyOld); got != "wwwww." {
+		t.Errorf("afterwards: %s", got)
 	}
 }
 

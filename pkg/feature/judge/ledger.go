@@ -55,6 +55,7 @@ type ledger struct {
 	holders map[netip.Addr]*api.Task         // of the addresses, at the latest round
 	rounds  map[api.ServiceID][]round        // oldest first; only those with clients
 	broken  map[api.ServiceID][]api.Index    // the versions that ran when the service was last found broken
+	watches map[api.ServiceID]stopwatch      // only on the leader
 }
 
 // add records a round. A node's first answer only sets its starting point.
@@ -63,6 +64,7 @@ func (l *ledger) add(snap *api.Snapshot, answers map[api.NodeID]*api.ClientTotal
 	defer l.mu.Unlock()
 	if l.totals == nil {
 		l.totals, l.rounds = make(map[api.NodeID]*api.ClientTotals), make(map[api.ServiceID][]round)
+		l.watches = make(map[api.ServiceID]stopwatch)
 	}
 	for id, versions := range l.increase(snap, answers) {
 		l.rounds[id] = append(l.rounds[id], round{l.latest, now, versions})
@@ -76,6 +78,7 @@ func (l *ledger) add(snap *api.Snapshot, answers map[api.NodeID]*api.ClientTotal
 	for id, rounds := range l.rounds {
 		if l.rounds[id] = kept(snap.Services[id], rounds, now); len(l.rounds[id]) == 0 {
 			delete(l.rounds, id)
+			delete(l.watches, id)
 		} else if l.whyBroken(id, running[id]) != "" {
 			broken[id] = running[id]
 		}

@@ -19,6 +19,7 @@ type scene struct {
 	snap        *api.Snapshot
 	now         time.Time
 	interval    time.Duration // between rounds
+	acked       api.Index
 	responses   map[api.TaskID]api.Responses
 	connections api.Connections // to addr
 }
@@ -70,7 +71,7 @@ func (s *scene) pass(rounds int, each map[api.TaskID]outcome) {
 
 // judge stores the verdicts, and returns the service's.
 func (s *scene) judge() *api.Verdict {
-	s.snap = s.snap.With(s.judgements(s.snap, s.now))
+	s.snap = s.snap.With(s.judgements(s.snap, s.acked, s.now))
 	return s.snap.Services["s"].Update.Verdict
 }
 
@@ -137,8 +138,8 @@ func TestLongUpdate(t *testing.T) {
 	s.pass(10, map[api.TaskID]outcome{"old": got(0, 100)})
 	s.update()
 	s.pass(2*maxRounds, map[api.TaskID]outcome{"new": timed(0, 1, time.Second)})
-	if v := s.judge(); v == nil || v.Errors || len(s.rounds["s"]) != 10+maxRounds || len(s.judgements(s.snap, s.now)) > 0 {
-		t.Errorf("%+v, with %d rounds, and then %v", v, len(s.rounds["s"]), s.judgements(s.snap, s.now))
+	if v := s.judge(); v == nil || v.Errors || len(s.rounds["s"]) != 10+maxRounds || len(s.judgements(s.snap, s.acked, s.now)) > 0 {
+		t.Errorf("%+v, with %d rounds, and then %v", v, len(s.rounds["s"]), s.judgements(s.snap, s.acked, s.now))
 	}
 	s.pass(1, map[api.TaskID]outcome{"new": got(100, 100)})
 	if v := s.judge(); v == nil || !v.Errors {

@@ -38,8 +38,9 @@ func judged(svc *api.Service) bool {
 	return u.Running() && !u.IsRollback() && svc.Editable() == nil && (u.Verdict == nil || !u.Verdict.Errors)
 }
 
-// judgements returns the services whose updates have a new verdict, or begin or cease to await clients.
-func (l *ledger) judgements(snap *api.Snapshot, now time.Time) (changes []api.Change) {
+// judgements returns the services whose updates have a new verdict, or begin or cease to await clients. All live
+// nodes have the index acked.
+func (l *ledger) judgements(snap *api.Snapshot, acked api.Index, now time.Time) (changes []api.Change) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, svc := range api.Sorted(snap.Services) {
@@ -53,7 +54,7 @@ func (l *ledger) judgements(snap *api.Snapshot, now time.Time) (changes []api.Ch
 		}
 		next := *svc
 		next.Update = &update
-		update.AwaitsClients = l.awaitsClients(snap, &next, periods, now)
+		update.AwaitsClients = l.awaitsClients(snap, &next, periods, acked, now)
 		if update != *svc.Update {
 			changes = append(changes, api.Change{Service: &next})
 		}
