@@ -46,9 +46,15 @@ func AwaitsAbsent(reason string) bool {
 	return strings.HasPrefix(reason, ReasonWaiting.Text(previousTask)) || strings.HasSuffix(reason, reportOnAbsent)
 }
 
+// AwaitsMigration reports whether a reason is from Snapshot.WaitsForMigration.
+func AwaitsMigration(reason string) bool {
+	return strings.HasPrefix(reason, reasonWords[ReasonWaiting]+runningMigration)
+}
+
 const (
-	previousTask   = "the previous task on "
-	reportOnAbsent = " to report which of its tasks still run"
+	runningMigration = "the end of the migration "
+	previousTask     = "the previous task on "
+	reportOnAbsent   = " to report which of its tasks still run"
 )
 
 // reasonWords has the first words of each code's texts.

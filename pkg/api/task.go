@@ -46,6 +46,9 @@ type Task struct {
 	// Debut is set for a task of a service with published ports or routes that has never had a ready task. The task
 	// keeps running if it listens only on loopback, but is not ready; see RefusesClients.
 	Debut bool `json:"debut,omitempty"`
+	// Migration is set once a service waits for this task's completion. It outlasts that dependency, and the task's
+	// service. See IsRunningMigration.
+	Migration bool `json:"migration,omitempty"`
 
 	CreatedAt time.Time `json:"createdAt"`
 	// NotBefore delays the start of a restarted task.

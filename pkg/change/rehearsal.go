@@ -33,6 +33,10 @@ type rehearsal struct {
 	part *part
 	void bool
 
+	// migrating has the migrations from before the changes, until they may end. waits says what has waited for them.
+	migrating []*api.Task
+	waits     []migrationWait
+
 	events  []event
 	gaps    map[api.ServiceID]bool // services that had a serving task, and then none
 	serving map[api.ServiceID]bool // services that have one now
@@ -49,7 +53,7 @@ type event struct {
 func newRehearsal(in Input, changes []api.Change) *rehearsal {
 	return &rehearsal{
 		before: in.Snapshot, snap: store.After(in.Snapshot, changes), now: in.Now, planner: reconcile.Planner{Steps: in.Steps},
-		gaps: map[api.ServiceID]bool{}, serving: ServingIn(in.Snapshot),
+		gaps: map[api.ServiceID]bool{}, serving: ServingIn(in.Snapshot), migrating: runningMigrations(in.Snapshot),
 	}
 }
 
@@ -93,7 +97,7 @@ func (r *rehearsal) run() {
 		before := r.snap
 		r.lead()
 		r.obey(round)
-		if r.snap != before {
+		if r.snap != before || r.endMigrations() {
 			continue
 		}
 		wake := orchestrator.NextWake(r.snap, r.now)
@@ -190,6 +194,7 @@ func (r *rehearsal) report(t *api.Task) api.TaskStatus {
 	case t.Desired == api.DesiredStop || t.Desired == api.DesiredRemove:
 		status.State, status.Removed = api.TaskShutdown, true
 	case status.State == api.TaskAssigned && r.cannotStart != nil && r.cannotStart(t):
+	case r.stillMigrates(t):
 	case t.Desired == api.DesiredRun && r.completes(t):
 		status.State, status.Removed = api.TaskComplete, true
 	default:
@@ -203,7 +208,7 @@ func (r *rehearsal) report(t *api.Task) api.TaskStatus {
 
 func (r *rehearsal) completes(t *api.Task) bool {
 	svc := r.snap.Services[t.ServiceID]
-	return svc != nil && Completes(r.snap, svc)
+	return t.Migration || (svc != nil && Completes(r.snap, svc))
 }
 
 // Completes reports whether a service's tasks are meant to end: it is a job, or another service waits for its end.

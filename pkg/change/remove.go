@@ -25,6 +25,9 @@ func (e RemoveServices) apply(p *Plan) error {
 		}
 	}
 	p.remove(services)
+	p.stopMigrations(func(t *api.Task) bool {
+		return slices.ContainsFunc(services, func(svc *api.Service) bool { return svc.ID == t.ServiceID })
+	})
 	p.warnings = append(p.warnings, warnDependents(p.after, services)...)
 	return nil
 }
@@ -43,6 +46,7 @@ func (e RemoveStacks) apply(p *Plan) error {
 		return stack != "" && slices.Contains(e.Stacks, stack)
 	}
 	p.remove(slices.DeleteFunc(find.Services(p.after, ""), func(svc *api.Service) bool { return !goes(svc.Stack) }))
+	p.stopMigrations(func(t *api.Task) bool { return t.Stack != "" && slices.Contains(e.Stacks, t.Stack) })
 	for _, n := range api.Sorted(p.after.Networks) {
 		if !n.Removing && goes(n.Stack) {
 			next := *n

@@ -38,6 +38,10 @@ func (e Restart) apply(p *Plan) error {
 		p.passDependencies(first)
 	}
 	for _, id := range api.SortedKeys(tasks) {
+		if p.after.Services[id] == nil { // a deploy has removed the service, and its migration only stops
+			p.stopMigrations(func(t *api.Task) bool { return slices.Contains(tasks[id], t) })
+			continue
+		}
 		outcome := Outcome{Service: p.after.Services[id], Action: api.ActionRestarted}
 		for _, t := range absentBeside(p.after, id, tasks[id]) {
 			p.markRestart(t)
@@ -109,7 +113,7 @@ func (e Restart) named(snap *api.Snapshot) (services []*api.Service, tasks map[a
 func replaceable(snap *api.Snapshot, t *api.Task) bool {
 	svc := snap.Services[t.ServiceID]
 	if svc == nil || !t.Status.State.Terminal() {
-		return svc != nil && t.Desired == api.DesiredRun
+		return (svc != nil || t.IsRunningMigration()) && t.Desired == api.DesiredRun
 	}
 	other := func(o *api.Task) bool {
 		return o.SlotKey() == t.SlotKey() && (o.CompareAge(t) > 0 || !o.Status.State.Terminal())

@@ -30,7 +30,7 @@ func (p *planner) noteWaits(svc *api.Service, slots []*slot) {
 	}
 	w.due = latest(w.due, newestReady(svc, p.tasksOf(slots))).Add(svc.Spec.Deadline())
 	if !w.due.After(p.Now) { // the search is costly, and seldom needed
-		w.due = latest(w.due, p.dependenciesStop(svc).Add(svc.Spec.Deadline()))
+		w.due = latest(w.due, latest(p.dependenciesStop(svc), p.earlierMigrationsEnd(svc)).Add(svc.Spec.Deadline()))
 	}
 	w.blocks = p.blocked(svc, slots)
 	for _, s := range slots {

@@ -20,7 +20,7 @@ func (p *planner) reconcileJob(svc *api.Service, tasks []*task) {
 		switch {
 		case s.succeeded(svc):
 			for _, t := range s.active() {
-				p.retire(t, "the job is complete in this slot")
+				p.retireUnlessMigrating(t, "the job is complete in this slot")
 			}
 		case p.settleJob(svc, s):
 			busy++
@@ -51,7 +51,7 @@ func (p *planner) settleJob(svc *api.Service, s *slot) bool {
 	for _, t := range s.active() {
 		switch why := p.staleReason(svc, t); {
 		case why != "":
-			p.retire(t, why)
+			p.retireUnlessMigrating(t, why)
 		case kept:
 			p.retire(t, surplusTask)
 		default:

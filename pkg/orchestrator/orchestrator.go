@@ -42,6 +42,7 @@ func Plan(in Input) []api.Change {
 	}
 	p := &planner{Input: in, absences: absences{snap: in.Snapshot}}
 	p.load()
+	p.findMigrations()
 	services := make(map[api.ServiceID][]*task, len(in.Snapshot.Services))
 	for _, t := range p.tasks {
 		services[t.ServiceID] = append(services[t.ServiceID], t)
@@ -66,6 +67,7 @@ func Plan(in Input) []api.Change {
 	}
 	departed := p.removeTasks()
 	p.stopStranded()
+	p.explainMigrationWaits()
 	return append(p.changes(), departed...)
 }
 
@@ -77,6 +79,10 @@ type planner struct {
 	networkIDs map[string]api.NetworkID // by name
 	sidecars   map[string][]*api.Service
 	shared     map[api.TaskID]bool // tasks whose network a sidecar's task still uses
+
+	migrations map[api.ServiceID]bool // see api.Snapshot.Migrations
+	neededBy   map[string]*task       // a running migration that depends on a service, by that service's name
+	stays      map[*task]*task        // the running migration for which a task is not stopped
 
 	sharedVolumes api.SharedVolumes
 	awaited       map[api.TaskID]bool // tasks whose volume a pending task waits for
@@ -173,6 +179,7 @@ func (p *planner) create(svc *api.Service, s *slot, r restart) {
 		CreatedAt:   p.Now,
 		NotBefore:   r.notBefore,
 		FirstReady:  r.firstReady,
+		Migration:   p.migrations[svc.ID],
 		Successor:   p.isWorthWaiting(svc, s, r),
 	}}
 	what := "created"

@@ -15,8 +15,8 @@ func (p *planner) removeTasks() []api.Change {
 			continue
 		}
 		dependent := order.waits[t.ServiceID]
-		if dependent == "" || t.Status.State.Before(api.TaskStarting) {
-			p.retire(t, "the service was removed")
+		if dependent == "" || t.Status.State.Before(api.TaskStarting) || runsToItsEnd(t) {
+			p.retireUnlessMigrating(t, "the service was removed")
 		} else if why := "the service was removed; it stops after " + dependent; isActive(t) && t.Reason != why {
 			e := t.edit()
 			e.Reason = why

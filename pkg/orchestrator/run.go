@@ -16,13 +16,15 @@ func (p *planner) reconcileRun(svc *api.Service, tasks []*task) {
 	for _, t := range tasks {
 		switch {
 		case t.ID != run.Task:
-			p.retire(t, "the service is now a job with triggers")
+			p.retireUnlessMigrating(t, "the service is now a job with triggers")
 		case run.Ending != "":
 			p.retire(t, run.Message)
 		case t.Moving != "":
 			p.retire(t, t.Moving)
 		case t.Status.State == api.TaskPending && isOutdated(svc, t):
 			p.retire(t, api.ReasonUpdated.Text()) // the next plan creates it again
+		case runsToItsEnd(t) && Unfit(svc, p.Snapshot.Nodes[t.NodeID]) != "":
+			p.stays[t] = t
 		}
 	}
 	s := &slot{SlotKey: api.SlotKey{Slot: 1}, tasks: tasks}

@@ -67,7 +67,7 @@ func (p *planner) retireSurplus(svc *api.Service, surplus []*slot) {
 			continue // a global service has this slot again when the node returns
 		}
 		for _, t := range s.active() {
-			p.retire(t, p.surplusReason(svc, t))
+			p.retireUnlessMigrating(t, p.surplusReason(svc, t))
 		}
 	}
 }
@@ -148,6 +148,10 @@ const surplusTask = "another task of the slot is ahead"
 // (see fill), and retires surplus tasks. A stale task that still serves stays until rollout replaces
 // it.
 func (p *planner) settle(svc *api.Service, s *slot) phase {
+	if p.awaitsMigration(svc, s) {
+		s.old, s.stranded = nil, false
+		return coming
+	}
 	var good, stale []*task
 	for _, t := range s.active() {
 		if p.staleReason(svc, t) == "" {

@@ -39,7 +39,7 @@ func servesInPlace(snap *api.Snapshot, svc *api.Service, t *api.Task) bool {
 	switch {
 	case t.Desired != api.DesiredRun, t.Status.State != api.TaskRunning, t.Endpoint.State != api.EndpointReady:
 		return false
-	case svc.Spec.Mode.Job(), t.SpecVersion < svc.SpecVersion, t.Moving != "", stuck(&task{Task: t}):
+	case svc.Spec.Mode.Job(), t.Migration, t.SpecVersion < svc.SpecVersion, t.Moving != "", stuck(&task{Task: t}):
 		return false
 	case !ofMode(svc, t.SlotKey()), t.Slot > svc.Spec.Replicas:
 		return false

@@ -35,8 +35,8 @@ func (p *planner) stopStranded() {
 	}
 }
 
-// beingLeft returns the nodes with a task that is stopping, or whose service is making progress. Tasks
-// whose successors have no node, keep failing or miss their deadline do not count.
+// beingLeft returns the nodes with a task that is stopping, stays for a migration, or whose service is making progress.
+// Tasks whose successors have no node, keep failing or miss their deadline do not count.
 func (p *planner) beingLeft() map[api.NodeID]bool {
 	advances := map[api.ServiceID]bool{}
 	for _, t := range p.tasks {
@@ -56,7 +56,7 @@ func (p *planner) beingLeft() map[api.NodeID]bool {
 		if t.deleted || t.Status.State.Terminal() || t.Status.State == api.TaskPending || Kept(t.Task) || slices.Contains(p.stranded, t) {
 			continue
 		}
-		if t.Desired != api.DesiredRun || advances[t.ServiceID] && t.NetworkOf == "" {
+		if t.Desired != api.DesiredRun || p.stays[t] != nil || (advances[t.ServiceID] && t.NetworkOf == "") {
 			busy[t.NodeID] = true
 		}
 	}

@@ -81,6 +81,9 @@ func (p *planner) toReplace(svc *api.Service, s *slot) *task {
 	if len(active) == 0 || active[0].Status.State != api.TaskRunning || slices.ContainsFunc(active, placed) {
 		return nil
 	}
+	if active[0].IsRunningMigration() { // it needs no successor while it runs
+		return nil
+	}
 	return active[0]
 }
 

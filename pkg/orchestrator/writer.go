@@ -83,7 +83,7 @@ func (p *planner) yieldVolume(t *task) {
 	if node == nil || node.State != api.NodeReady || t.Status.State == api.TaskPending || t.Desired != api.DesiredRun {
 		return
 	}
-	if work := p.Snapshot.HoldOn(t.Task, node); work != "" {
+	if work := p.Snapshot.HoldOn(t.Task, node); work != "" && !p.holdsVolume(t) {
 		p.relieve(t, "stopped for "+work)
 	}
 	if !t.Status.State.Before(api.TaskStarting) {

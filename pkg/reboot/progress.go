@@ -22,6 +22,9 @@ const ownPatience = 20 * time.Second
 
 // HandoverLeft says what a drained node has yet to hand over, or returns "".
 func HandoverLeft(in change.Input, id api.NodeID) string {
+	if why := AwaitedMigration(in.Snapshot, id); why != "" {
+		return why
+	}
 	future := change.Foresee(in, nil, nil)
 	now, end := in.Snapshot, future.Snapshot
 	// A second copy is about to be stale anyway, if its machine already shuts down.
@@ -47,6 +50,20 @@ func HandoverLeft(in change.Input, id api.NodeID) string {
 		}
 	}
 	return unforeseen(future)
+}
+
+// AwaitedMigration says which migration runs on a node or needs one of its tasks, or returns "". snap may be that node's view.
+func AwaitedMigration(snap *api.Snapshot, id api.NodeID) string {
+	for _, t := range api.Sorted(snap.Tasks) {
+		switch {
+		case t.NodeID != id, t.Status.State == api.TaskPending:
+		case t.IsRunningMigration():
+			return "it " + snap.WaitsForMigration(t)
+		case api.AwaitsMigration(t.Reason):
+			return "it " + t.Reason
+		}
+	}
+	return ""
 }
 
 // unforeseen is the reason to wait after a rehearsal that has ended early, or "". The cluster is then at work, and a

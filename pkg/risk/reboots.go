@@ -40,7 +40,11 @@ func PlanReboots(in Input, nodes []api.NodeID, first, leader api.NodeID) (turns 
 func RunningJobs(snap *api.Snapshot, nodes []api.NodeID) (warnings []string) {
 	for _, t := range snap.Tasks {
 		svc := snap.Services[t.ServiceID]
-		if svc != nil && change.Completes(snap, svc) && t.Status.State == api.TaskRunning && slices.Contains(nodes, t.NodeID) {
+		switch {
+		case !slices.Contains(nodes, t.NodeID):
+		case t.IsRunningMigration():
+			warnings = append(warnings, "the turn of "+find.Hostname(snap, t.NodeID)+" "+snap.WaitsForMigration(t))
+		case svc != nil && change.Completes(snap, svc) && t.Status.State == api.TaskRunning:
 			warnings = append(warnings, "the job "+svc.Spec.Name+" runs on "+find.Hostname(snap, t.NodeID)+": that machine's turn may interrupt it")
 		}
 	}

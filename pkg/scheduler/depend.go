@@ -11,14 +11,18 @@ import (
 // old version goes on without them.
 func (p *planner) blockedBy(t *api.Task) string {
 	svc := p.snap.Services[t.ServiceID]
-	if len(svc.Spec.DependsOn) == 0 || t.SpecVersion < svc.SpecVersion || p.begun(svc) {
+	mayWait := len(svc.Spec.DependsOn) > 0 || len(p.migrations) > 0
+	if !mayWait || t.SpecVersion < svc.SpecVersion || p.begun(svc) {
 		return ""
 	}
 	return p.unmetDependencies(svc)
 }
 
-// unmetDependencies describes the dependencies that block a service, or returns "".
+// unmetDependencies describes the earlier migration or the dependencies that block a service, or returns "".
 func (p *planner) unmetDependencies(svc *api.Service) string {
+	if m := p.earlierMigration(svc); m != nil {
+		return p.snap.WaitsForMigration(m)
+	}
 	var waits []string
 	for _, d := range svc.Spec.DependsOn {
 		if why := p.awaits(svc, d); why != "" {

@@ -10,19 +10,20 @@ import (
 // index summarizes a snapshot for the scheduler. It consists of sums and sets of tasks, so that
 // Scheduler can add and remove single tasks.
 type index struct {
-	snap      *api.Snapshot
-	nodes     []*api.Node // sorted by ID; other fields identify a node by its position
-	all       []int       // the positions of all nodes
-	position  map[api.NodeID]int
-	loads     []load // by node
-	groups    map[api.ServiceID]*group
-	byName    map[string]*api.Service
-	pending   map[api.TaskID]*api.Task      // without a node
-	promising map[api.TaskID]*api.Task      // being stopped, with a NextNode
-	noImage   map[api.TaskID]*api.Task      // ended because the node could not get the image
-	absent    map[api.TaskID]*api.Task      // see api.Task.Absent
-	volumes   map[string]map[api.TaskID]use // tasks that have or had a local volume, by its name
-	sidecars  map[string][]*api.Service     // by the owner's name
+	snap       *api.Snapshot
+	nodes      []*api.Node // sorted by ID; other fields identify a node by its position
+	all        []int       // the positions of all nodes
+	position   map[api.NodeID]int
+	loads      []load // by node
+	groups     map[api.ServiceID]*group
+	byName     map[string]*api.Service
+	pending    map[api.TaskID]*api.Task      // without a node
+	promising  map[api.TaskID]*api.Task      // being stopped, with a NextNode
+	noImage    map[api.TaskID]*api.Task      // ended because the node could not get the image
+	absent     map[api.TaskID]*api.Task      // see api.Task.Absent
+	migrations map[api.TaskID]*api.Task      // see api.Task.IsRunningMigration
+	volumes    map[string]map[api.TaskID]use // tasks that have or had a local volume, by its name
+	sidecars   map[string][]*api.Service     // by the owner's name
 }
 
 // group is a service with its tasks. The service is nil if it was removed.
@@ -33,18 +34,19 @@ type group struct {
 
 func newIndex(snap *api.Snapshot) *index {
 	x := &index{
-		snap:      snap,
-		nodes:     api.Sorted(snap.Nodes),
-		position:  make(map[api.NodeID]int, len(snap.Nodes)),
-		loads:     make([]load, len(snap.Nodes)),
-		groups:    make(map[api.ServiceID]*group, len(snap.Services)),
-		byName:    make(map[string]*api.Service, len(snap.Services)),
-		pending:   map[api.TaskID]*api.Task{},
-		promising: map[api.TaskID]*api.Task{},
-		noImage:   map[api.TaskID]*api.Task{},
-		absent:    map[api.TaskID]*api.Task{},
-		volumes:   map[string]map[api.TaskID]use{},
-		sidecars:  snap.Sidecars(),
+		snap:       snap,
+		nodes:      api.Sorted(snap.Nodes),
+		position:   make(map[api.NodeID]int, len(snap.Nodes)),
+		loads:      make([]load, len(snap.Nodes)),
+		groups:     make(map[api.ServiceID]*group, len(snap.Services)),
+		byName:     make(map[string]*api.Service, len(snap.Services)),
+		pending:    map[api.TaskID]*api.Task{},
+		promising:  map[api.TaskID]*api.Task{},
+		noImage:    map[api.TaskID]*api.Task{},
+		absent:     map[api.TaskID]*api.Task{},
+		migrations: map[api.TaskID]*api.Task{},
+		volumes:    map[string]map[api.TaskID]use{},
+		sidecars:   snap.Sidecars(),
 	}
 	for i, n := range x.nodes {
 		x.position[n.ID], x.all = i, append(x.all, i)
@@ -131,6 +133,9 @@ func (x *index) addTask(t *api.Task) {
 	if t.Absent() {
 		x.absent[t.ID] = t
 	}
+	if t.IsRunningMigration() {
+		x.migrations[t.ID] = t
+	}
 	x.count(g.svc, t, 1)
 }
 
@@ -143,6 +148,7 @@ func (x *index) removeTask(t *api.Task) {
 	delete(x.pending, t.ID)
 	delete(x.promising, t.ID)
 	delete(x.absent, t.ID)
+	delete(x.migrations, t.ID)
 	x.count(g.svc, t, -1)
 }
 

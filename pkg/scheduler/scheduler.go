@@ -55,11 +55,8 @@ func (s *Scheduler) Plan(snap *api.Snapshot, now time.Time) []api.Change {
 	return changes
 }
 
-// Waits lists the dependencies that block an update of svc, or "".
+// Waits names the migration or lists the dependencies that block an update of svc, or returns "".
 func (s *Scheduler) Waits(snap *api.Snapshot, svc *api.Service) string {
-	if len(svc.Spec.DependsOn) == 0 {
-		return ""
-	}
 	return (&planner{index: s.follow(snap)}).unmetDependencies(svc)
 }
 
@@ -97,6 +94,9 @@ type choice struct {
 
 // choose decides about one task.
 func (f *fit) choose(t *api.Task) choice {
+	if m := f.rivalOf(t); m != nil {
+		return choice{node: -1, why: f.snap.WaitsForMigration(m)}
+	}
 	f.consider(t)
 	if why := cmp.Or(f.awaitsNode(t), f.awaitsRoom(t)); why != "" {
 		return choice{node: -1, why: why}

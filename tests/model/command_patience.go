@@ -38,7 +38,7 @@ var longWaits = []longWait{
 	},
 	{
 		limit("waits-for-stop", commandsEnd, cliPage, "A removal, a drain or a rebalance waits until its tasks have stopped or moved, however long their nodes take."),
-		[]string{"stack rm", "service rm", "node drain", "rebalance", "leave"}, regexp.MustCompile(` left|waiting|moving| to move elsewhere`), (*world).hasUnfinishedTasks,
+		[]string{"stack rm", "service rm", "node drain", "rebalance", "leave"}, regexp.MustCompile(` left|waiting|moving| to move elsewhere|waits for the end of the migration`), (*world).hasUnfinishedTasks,
 	},
 	{
 		limit("waits-for-data", commandsEnd, cliPage, "A command that backs up, restores, moves or copies a volume waits until the data is in place."),

@@ -31,7 +31,7 @@ func allDrills() []drill {
 	return slices.Concat(
 		clusterDrills, serviceDrills, dataDrills, databaseDrills, warningDrills, waitDrills, drainDrills, mirrorDrills, survivorDrills,
 		rebootDrills, outageDrills, silenceDrills, awaitedDrills, verifyDrills, breakInDrills, clientDrills, protectionDrills,
-		mistakeDrills(), encryptionDrills,
+		mistakeDrills(), encryptionDrills, migrationDrills,
 	)
 }
 

@@ -15,6 +15,7 @@ const (
 	silenceSpares invariant = "a silence of most nodes replaces no task"
 	waitEnds      invariant = "the wait for silent nodes is no longer than promised"
 	getsSignal    invariant = "a replaced task gets its stop signal"
+	migrationEnds invariant = "a migration runs to its end, and alone"
 	clientsWait   invariant = "a new client waits for the next task, and is refused if none is coming"
 
 	rowsKept       invariant = "no acknowledged row is lost without a command that said so"

@@ -41,6 +41,7 @@ func subjects() []subject {
 		{nil, watchOffice},
 		{nil, watchOutages},
 		{nil, watchTasks},
+		{nil, watchMigrations},
 		{nil, watchAbsences},
 		{nil, watchCalls},
 		{nil, watchAdvice}, // stays the last

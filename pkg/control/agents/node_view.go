@@ -126,5 +126,6 @@ func ownView(t *api.Task) *api.Task {
 	view.ReadySince, view.Expects, view.Reason = t.ReadySince, t.Expects, t.Reason
 	view.MustBeReachable, view.ClosedRound = t.MustBeReachable, t.ClosedRound
 	view.Debut = t.Debut
+	view.Migration = t.Migration
 	return view
 }

@@ -16,7 +16,7 @@ import (
 const (
 	// gatherTime lets machines that shut down together learn of each other, before one moves its tasks to the next.
 	gatherTime = time.Second
-	// handOverLimit bounds the drain. Clouds cut the power a minute or two after they have asked for a shutdown.
+	// handOverLimit bounds the drain and the wait for migrations. Clouds cut the power a minute or two after they have asked for a shutdown.
 	handOverLimit = 45 * time.Second
 	// stopLimit bounds the end of the remaining tasks, and the wait for those of other machines.
 	stopLimit = 2 * time.Minute
@@ -48,7 +48,10 @@ type Machine struct {
 func (m *Machine) ShutDown(ctx context.Context) {
 	m.shutsDown.Store(true)
 	m.Log.Info("the machine shuts down")
-	announced := m.handOver(ctx)
+	handingOver, endHandover := context.WithTimeout(ctx, handOverLimit)
+	defer endHandover()
+	announced := m.handOver(handingOver)
+	m.awaitMigrations(handingOver)
 	ctx, cancel := context.WithTimeout(ctx, stopLimit)
 	defer cancel()
 	m.HandOverAddresses(ctx)
@@ -63,8 +66,6 @@ func (m *Machine) ShutDown(ctx context.Context) {
 
 // handOver reports whether a leader knows of the shutdown.
 func (m *Machine) handOver(ctx context.Context) bool {
-	ctx, cancel := context.WithTimeout(ctx, handOverLimit)
-	defer cancel()
 	view := m.View()
 	concernsLeader := view != nil && (len(view.Nodes) > 1 || reboot.PhaseOf(view, m.Node) == reboot.Taken)
 	if !concernsLeader || !m.tell(ctx, reboot.Notice{Kind: reboot.Announce}) {
@@ -73,6 +74,25 @@ func (m *Machine) handOver(ctx context.Context) bool {
 	wait.Sleep(ctx, gatherTime)
 	m.tell(ctx, reboot.Notice{Kind: reboot.HandOver})
 	return true
+}
+
+// awaitMigrations is the wait for migrations of a machine that skips the drain, such as the only one.
+func (m *Machine) awaitMigrations(ctx context.Context) {
+	waiting := ""
+	wait.Poll(ctx, pollInterval, func() bool {
+		why := ""
+		if view := m.View(); view != nil {
+			why = reboot.AwaitedMigration(view, m.Node)
+		}
+		if why != "" && why != waiting {
+			m.Log.Info("the shutdown waits", "why", why)
+		}
+		waiting = why
+		return waiting == ""
+	})
+	if waiting != "" {
+		m.Log.Warn("the shutdown interrupts a migration", "waiting", waiting)
+	}
 }
 
 // tell repeats a notice until the leader has nothing to wait for, and reports whether it got that far. It gives up
