@@ -77,6 +77,8 @@ type RiskReport struct {
 	Unknown []OpenQuestion `json:"unknown,omitempty"`
 	// NoQuorum is set if too few managers are left already.
 	NoQuorum bool `json:"noQuorum,omitempty"`
+	// Down names the services that should have a running task, and have none. No node may go then.
+	Down []string `json:"down,omitempty"`
 }
 
 // NodeRisk sums up the loss of one node, without the accepted risks.
@@ -85,7 +87,7 @@ type NodeRisk struct {
 	Hostname string `json:"hostname"`
 	// Worst leaves out the kinds that the cluster's setup causes for all nodes alike.
 	Worst RiskKind `json:"worst,omitempty"`
-	// MayGo is set if the forecast is complete, and has no serious risk.
+	// MayGo is set if the forecast is complete, has no serious risk, and no service is down.
 	MayGo bool `json:"mayGo"`
 	// Partial is set if the loss takes too many steps to foresee them all.
 	Partial bool `json:"partial,omitempty"`

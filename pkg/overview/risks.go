@@ -29,13 +29,16 @@ func RiskSummary(report *api.RiskReport) string {
 	var results []string
 	byResult := map[string][]string{}
 	for _, n := range report.Nodes {
-		if !n.MayGo {
+		if n.Worst.IsSerious() || n.Partial {
 			result := cmp.Or(resultWords[n.Worst], "have unknown results")
 			byResult[result] = append(byResult[result], n.Hostname)
 		}
 	}
 	for _, result := range api.SortedKeys(byResult) {
 		results = append(results, "the loss of "+AnyOf(byResult[result])+" would "+result)
+	}
+	if len(report.Down) > 0 {
+		results = append(results, DownNow(report))
 	}
 	if len(results) > 0 {
 		return strings.Join(results, "; ")
@@ -49,6 +52,14 @@ func RiskSummary(report *api.RiskReport) string {
 		summary += "; " + Counted(accepted, "accepted risk")
 	}
 	return summary
+}
+
+// DownNow names the services of a report that have no running task. The report must have some.
+func DownNow(report *api.RiskReport) string {
+	if len(report.Down) == 1 {
+		return report.Down[0] + " has no running task"
+	}
+	return Enumerate(report.Down, "and") + " have no running task"
 }
 
 var resultWords = map[api.RiskKind]string{

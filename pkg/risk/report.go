@@ -54,14 +54,14 @@ func judgeNodes(report *api.RiskReport) {
 				n.Worst = cmp.Or(n.Worst, r.Kind)
 			}
 		}
-		n.MayGo = !n.Worst.IsSerious() && !n.Partial
+		n.MayGo = !n.Worst.IsSerious() && !n.Partial && len(report.Down) == 0
 	}
 }
 
 // OfStack returns a report without the risks and the questions that do not concern a stack.
 func OfStack(snap *api.Snapshot, report *api.RiskReport, stack string) *api.RiskReport {
 	services := find.Services(snap, stack)
-	part := &api.RiskReport{At: report.At, Nodes: slices.Clone(report.Nodes), NoQuorum: report.NoQuorum}
+	part := &api.RiskReport{At: report.At, Nodes: slices.Clone(report.Nodes), NoQuorum: report.NoQuorum, Down: downInStack(snap, report.Down, stack)}
 	part.Risks = slices.DeleteFunc(slices.Clone(report.Risks), func(r api.Risk) bool {
 		if r.Service != "" && !isClustersOwn(snap.ServiceByName(r.Service)) {
 			return r.Stack != stack

@@ -4,6 +4,7 @@
 //	risk.go       the input, and the forecast of all nodes
 //	loss.go       the rehearsal of one loss
 //	outages.go    the services and addresses that are down afterwards
+//	down.go       the services that are down already
 //	data.go       the data that is gone, and its backups
 //	files.go      whether a volume has what its services write
 //	setup.go      what the cluster lacks, whichever machine is lost
@@ -66,7 +67,7 @@ type Store struct {
 
 // Forecast says what the loss of each of these nodes would cost now.
 func Forecast(in Input, nodes []*api.Node) *api.RiskReport {
-	report := &api.RiskReport{At: in.Now, Unknown: openQuestions(in), NoQuorum: !in.hasQuorum(in.Snapshot)}
+	report := &api.RiskReport{At: in.Now, Unknown: openQuestions(in), NoQuorum: !in.hasQuorum(in.Snapshot), Down: downServices(in.Snapshot)}
 	var all []api.Risk
 	for _, n := range nodes {
 		l := lose(in.withoutGoing(n.ID), n.ID)

@@ -25,7 +25,8 @@ func (v *visit) nodeRow(n *api.NodeEntry) *nodeRow {
 	case p != nil:
 		row.Health, row.Summary, row.Note = bad, p.State, p.Why
 	case n.Availability == api.AvailabilityDrain:
-		row.Health, row.Summary = busy, "drained"
+		row.Health = busy
+		row.Summary, row.Note = v.drainState(n.ID)
 	case n.Availability == api.AvailabilityPause:
 		row.Health, row.Summary = busy, "paused"
 	}
@@ -34,6 +35,24 @@ func (v *visit) nodeRow(n *api.NodeEntry) *nodeRow {
 		row.Disk = api.FullestDisk(u.Disks).Used()
 	}
 	return row
+}
+
+// drainState returns a word for the progress of a node's drain, and what is left to do.
+func (v *visit) drainState(node api.NodeID) (summary, note string) {
+	list, err := ask(v, api.CallTasks, &api.TasksRequest{})
+	if err != nil {
+		return "draining", "its tasks are unknown: " + err.Error()
+	}
+	switch drain := overview.DrainOf(node, 0, list.Tasks, v.Services); {
+	case drain.IsComplete():
+		return "drained", ""
+	case drain.AwaitedMigration() != "":
+		return "draining", drain.AwaitedMigration()
+	case len(drain.Moves) > 0:
+		return "draining", drain.Moves[0].String()
+	default:
+		return "draining", overview.Counted(len(drain.Left), "task") + " left"
+	}
 }
 
 func (v *visit) nodeTable(nodes []api.NodeEntry, order string, limit int) table[*nodeRow] {

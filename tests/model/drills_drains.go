@@ -3,6 +3,8 @@ package model
 import (
 	"strings"
 	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
 )
 
 // drainDrills have commands that cannot finish because of drained or paused nodes. Each must say why.
@@ -24,6 +26,32 @@ var drainDrills = []drill{
 			d.violate(adviceMends, "%v has ended with %d, after: %s%s", c, c.status, c.stdout, c.stderr)
 		}
 		d.expectRunning("web", "app:1")
+	}},
+	{name: "a drain waits until the moved task is ready", run: func(d drilling) {
+		d.onlyOn(d.node(2), func() { d.must("service create --name web --health-cmd true app:1") })
+		d.must("node drain n2")
+		d.holds(successIsTrue, "web is ready", d.isReady("web"))
+	}},
+	{name: "a departure waits until the moved task is ready", run: func(d drilling) {
+		d.onlyOn(d.node(2), func() { d.must("service create --name web --health-cmd true app:1") })
+		d.mustSucceed(d.orchAt(on(d.node(2)), "leave --yes"))
+		d.holds(successIsTrue, "web is ready", d.isReady("web"))
+	}},
+	{name: "a moved task does not become ready", run: func(d drilling) {
+		d.onlyOn(d.node(2), func() { d.must("service create --name web --health-cmd true app:1") })
+		d.outage.crashing = "app:1"
+		failure := d.mustFail("web.1 is not ready on another node: unhealthy", "node drain n2")
+		d.outage.crashing = ""
+		d.typeAdvised(failure, "orch node activate")
+		d.expectRunning("web", "app:1")
+	}},
+	{name: "a drain meets a service that was broken before", run: func(d drilling) {
+		d.onlyOn(d.node(2), func() {
+			d.must("service create --detach --name web --health-cmd true app:%s", tagSick)
+			d.sleep(d.ctx, 30*time.Second)
+		})
+		d.must("node drain n2")
+		d.must("service rm web")
 	}},
 	{name: "a drain is undone", run: func(d drilling) {
 		d.onlyOn(d.node(2), func() { d.must("service create --name web --mode global app:%s", tagStubborn) })
@@ -75,6 +103,12 @@ var drainDrills = []drill{
 		d.must("service scale bank_db=1")
 		d.expectRunning("bank_db", "db:1")
 	}},
+}
+
+// isReady reports whether a service has one container, and that container gets connections.
+func (d drilling) isReady(service string) bool {
+	containers := d.running(service)
+	return len(containers) == 1 && d.state.Tasks[containers[0].task.ID].Endpoint.State == api.EndpointReady
 }
 
 // mustFail runs a command line that has to fail with some words, and returns its error.

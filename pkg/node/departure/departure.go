@@ -2,6 +2,7 @@
 package departure
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,11 +88,12 @@ func codeOf(err error) api.Code {
 	return api.CodeOf(err)
 }
 
-// awaitTasks waits until the node has no tasks. It warns if a task finds no other node.
+// awaitTasks waits until the node has no tasks, and their successors are ready. It warns if a task finds no other node.
 func (n Node) awaitTasks(ctx context.Context, volumes api.VolumeFate, tell func(*api.LeaveProgress) error) error {
 	ctx, giveUp := context.WithCancelCause(ctx)
 	defer giveUp(nil)
 	warned, drained := "", time.Now()
+	moves := &moveWatch{node: n.ID}
 	return await(ctx, tell, func() string {
 		if view := n.View(); view == nil || view.Nodes[n.ID] == nil || n.isDrained(view) {
 			drained = time.Now()
@@ -102,7 +104,16 @@ func (n Node) awaitTasks(ctx context.Context, volumes api.VolumeFate, tell func(
 			warned = why
 			_ = tell(&api.LeaveProgress{Warning: why}) // ctx ends with the stream
 		}
-		return n.tasksLeft(ctx, volumes)
+		left := n.tasksLeft(ctx, volumes)
+		view := n.View()
+		if !n.isDrained(view) {
+			return left
+		}
+		awaited, err := moves.awaited(view, time.Now())
+		if err != nil {
+			giveUp(err)
+		}
+		return cmp.Or(awaited, left)
 	})
 }
 
@@ -179,6 +190,9 @@ func stranded(view *api.Snapshot, self api.NodeID) []*api.Task {
 		}
 	}
 	return slices.DeleteFunc(api.Sorted(view.Tasks), func(t *api.Task) bool {
+		if api.AwaitsMigration(t.Reason) {
+			return true
+		}
 		mounts := slices.ContainsFunc(t.Spec.Mounts, func(m api.Mount) bool { return m.NamedVolume() })
 		return t.NodeID != self || t.Desired != api.DesiredRun || t.Status.State.Terminal() || !mounts || !waits[slot{t.ServiceID, t.Slot}]
 	})

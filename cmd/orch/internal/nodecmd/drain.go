@@ -1,6 +1,7 @@
 package nodecmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,8 +29,9 @@ func newDrainCommand(c *cli.Daemon) *cobra.Command {
 		Use:   "drain NODE...",
 		Short: "Move the tasks of one or more nodes elsewhere",
 		Long: `Move the tasks of one or more nodes elsewhere, in the update order of their services. The node gets
-no new tasks until orch node activate. A task that no other node can take keeps running, and the
-command then exits with 1.
+no new tasks until orch node activate. The command waits for running migrations, and until the moved
+tasks are ready. It exits with 1 if they do not become ready. A task that no other node can take
+keeps running, and the command then exits with 1 too.
 
 A task whose volume is only on the node cannot move. It stops last, and is down until orch node
 activate. The command says so first, and asks on a terminal.
@@ -104,7 +106,7 @@ func (d *drain) run(cmd *cobra.Command, c *cli.Daemon, change api.UpdateNodeRequ
 	}
 	var failed []error
 	for _, node := range nodes {
-		failed = append(failed, awaitEmpty(cmd, c, node), awaitHooks(cmd, c, node))
+		failed = append(failed, awaitDrain(cmd, c, node), awaitHooks(cmd, c, node))
 		if cmd.Context().Err() != nil {
 			return errors.Join(failed...)
 		}
@@ -180,51 +182,86 @@ func downUntil(plan *api.Plan) string {
 	return strings.Join(slices.Compact(lines), "\n")
 }
 
-// awaitEmpty shows the tasks that are left on a node, until there are none. It fails if only tasks are
-// left that no other node can take, or if another command ends the drain.
-func awaitEmpty(cmd *cobra.Command, c *cli.Daemon, node string) error {
-	before, since := "", time.Now()
-	mirrors := volumecmd.MirrorWatch{Daemon: c}
-	var details []string
-	err := cli.Follow(cmd, func() (string, bool, error) {
-		all, err := cli.Tasks(cmd, c, &api.TasksRequest{Node: node})
-		if err != nil {
-			return "", false, err
-		}
-		drained, err := drainedNode(cmd, c, node)
-		if err != nil {
-			return "", false, err
-		}
-		list := slices.DeleteFunc(slices.Clone(all), func(t api.TaskEntry) bool { // a finished job's container may be kept
-			return !converge.IsOnNode(t) || t.Status.Removed || t.Status.State == api.TaskPending
-		})
-		if len(list) == 0 {
-			if line, err := mirrors.Left(cmd, drained); line != "" || err != nil {
-				return line, false, err
-			}
-			var remains string
-			if remains, details, err = mirrors.Remains(cmd, drained.Hostname); err != nil {
-				return "", false, err
-			}
-			converge.WarnOrphans(cmd, all)
-			return drainResult(node, all, remains), true, nil
-		}
-		if kept := onlyKept(node, list); kept != nil {
-			if line, err := mirrors.Moving(cmd, drained); line != "" || err != nil {
-				return line, false, err
-			}
-			return "", false, kept
-		}
-		left := lists.Map(list, overview.TaskName)
-		if current := strings.Join(left, " "); current != before {
-			before, since = current, time.Now()
-		}
-		return drainProgress(node, left, time.Since(since)), false, nil
-	})
-	for _, line := range details {
+// awaitDrain shows what is left of a node's drain, until it is complete. It fails if a moved task does not become ready,
+// if only tasks are left that no other node can take, or if another command ends the drain.
+func awaitDrain(cmd *cobra.Command, c *cli.Daemon, node string) error {
+	w := &drainWatch{cmd: cmd, daemon: c, node: node, mirrors: volumecmd.MirrorWatch{Daemon: c}}
+	err := cli.Follow(cmd, w.poll)
+	for _, line := range w.details {
 		fmt.Fprintln(cmd.OutOrStdout(), line)
 	}
 	return err
+}
+
+// drainWatch follows the drain of one node.
+type drainWatch struct {
+	cmd     *cobra.Command
+	daemon  *cli.Daemon
+	node    string
+	mirrors volumecmd.MirrorWatch
+
+	began   api.Index // the node's version at the first poll
+	clock   overview.DrainClock
+	details []string // of the mirrors that stay
+}
+
+func (w *drainWatch) poll() (line string, done bool, _ error) {
+	node, err := drainedNode(w.cmd, w.daemon, w.node)
+	if err != nil {
+		return "", false, err
+	}
+	w.began = cmp.Or(w.began, node.Meta.Modified)
+	tasks, err := cli.Tasks(w.cmd, w.daemon, &api.TasksRequest{})
+	if err != nil {
+		return "", false, err
+	}
+	services, err := cli.Call(w.cmd, w.daemon, api.CallServices, &api.ServicesRequest{})
+	if err != nil {
+		return "", false, err
+	}
+	drain := overview.DrainOf(node.ID, w.began, tasks, services.Services)
+	waited := w.clock.Stalled(drain, time.Now())
+	if len(drain.Left) == 0 {
+		if line, err := w.mirrors.Left(w.cmd, node); line != "" || err != nil {
+			w.clock = overview.DrainClock{} // the tasks may wait for their mirror
+			return line, false, err
+		}
+	}
+	if err := drain.Failure(waited); err != nil {
+		return "", false, fmt.Errorf("the drain of %s is not complete: %w\n(keep the node; `orch node activate %[1]s` lets it run tasks again)", w.node, err)
+	}
+	if drain.IsComplete() {
+		return w.finish(node, drain, tasks)
+	}
+	return w.progress(node, drain, waited)
+}
+
+func (w *drainWatch) finish(node *api.Node, drain overview.Drain, tasks []api.TaskEntry) (line string, done bool, err error) {
+	var remains string
+	if remains, w.details, err = w.mirrors.Remains(w.cmd, node.Hostname); err != nil {
+		return "", false, err
+	}
+	own := slices.DeleteFunc(tasks, func(t api.TaskEntry) bool { return t.NodeID != node.ID })
+	converge.WarnOrphans(w.cmd, own)
+	cli.PrintWarnings(w.cmd, drain.Warnings)
+	return drainResult(w.node, own, remains), true, nil
+}
+
+func (w *drainWatch) progress(node *api.Node, drain overview.Drain, waited time.Duration) (line string, done bool, _ error) {
+	if why := drain.AwaitedMigration(); why != "" {
+		return w.node + " " + why, false, nil
+	}
+	kept := onlyKept(w.node, drain.Left)
+	switch {
+	case kept == nil:
+		return drainProgress(w.node, lists.Map(drain.Left, overview.TaskName), waited), false, nil
+	case len(drain.Moves) > 0:
+		return fmt.Sprintf("%s: waiting: %v", w.node, drain.Moves[0]), false, nil
+	}
+	if line, err := w.mirrors.Moving(w.cmd, node); line != "" || err != nil {
+		return line, false, err
+	}
+	return "", false, kept
 }
 
 // drainResult sums up a drain. remains is the summary of MirrorWatch.Remains. A node that is down may still run the
@@ -289,7 +326,7 @@ func drainProgress(node string, left []string, waited time.Duration) string {
 	return line
 }
 
-// onlyKept returns an error if all the tasks of a node stay there. A sidecar stays with its owner's task.
+// onlyKept returns an error if none of the tasks of a node is about to leave. A sidecar stays with its owner's task.
 func onlyKept(node string, tasks []api.TaskEntry) error {
 	var lines []string
 	for _, t := range tasks {
@@ -309,7 +346,7 @@ const hookAttempts = 3
 // awaitHooks waits until no address hook sends clients to a drained node, so that the user can switch it off.
 func awaitHooks(cmd *cobra.Command, c *cli.Daemon, node string) error {
 	if errors.Is(cmd.Context().Err(), context.Canceled) {
-		return nil // awaitEmpty has reported the interrupt
+		return nil // awaitDrain has reported the interrupt
 	}
 	return cli.Follow(cmd, func() (string, bool, error) {
 		services, err := cli.Call(cmd, c, api.CallServices, &api.ServicesRequest{})

@@ -37,8 +37,9 @@ func NewCommand(c *cli.Daemon) *cobra.Command {
 		Long: `Show what the loss of each machine would cost now, and how to prevent that. The leader rehearses
 each loss with its own planners. Nothing is changed.
 
-A machine may go if its loss costs no data, no quorum and no lasting outage. A compose file can
-accept a risk with x-orch.accept_risks, by the word in the column KIND.`,
+A machine may go if its loss costs no data, no quorum and no lasting outage, and while no service
+lacks a running task. A compose file can accept a risk with x-orch.accept_risks, by the word in the
+column KIND.`,
 		Example: `  orch risks
   orch risks --node n2 --exit-code && ssh n2 reboot
   orch risks blog --compose > safe.yaml       # mirrors and backups for the stack`,
@@ -118,6 +119,9 @@ func (f *flags) printReport(out io.Writer, report *api.RiskReport) error {
 			return err
 		}
 		fmt.Fprintln(out)
+	}
+	if len(report.Down) > 0 {
+		fmt.Fprintf(out, "%s: see `orch why %s`.\n", plain.Visible(overview.DownNow(report)), plain.Visible(report.Down[0]))
 	}
 	fmt.Fprintln(out, verdict(report.Nodes))
 	if hidden := len(report.Risks) - len(rows); hidden > 0 {
