@@ -47,6 +47,20 @@ func DoorImage(version string) string {
 // IsDoor reports whether this is the service whose tasks are the front door.
 func (s *Service) IsDoor() bool { return s != nil && s.Spec.Task.Door }
 
+// AddedFor returns the service that the cluster runs on behalf of svc, or nil: the front door, if svc has a route.
+func (s *Snapshot) AddedFor(svc *Service) *Service {
+	if !svc.Spec.Routed() {
+		return nil
+	}
+	if door := s.ServiceByName(DoorServiceName); door.IsDoor() {
+		return door
+	}
+	return nil
+}
+
+// IsAdded reports whether the cluster runs the service with this name on behalf of other services.
+func IsAdded(service string) bool { return service == DoorServiceName }
+
 // Editable returns an error for a service that the leader keeps by itself, and would change back: the front door.
 func (s *Service) Editable() error {
 	if !s.IsDoor() {

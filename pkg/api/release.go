@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // MaxReleases is how many releases of a stack the cluster keeps.
 const MaxReleases = 20
@@ -11,6 +14,21 @@ const ClassRelease FileClass = "release"
 
 // LabelAtomic marks the file of a release that has Release.Atomic.
 const LabelAtomic = "atomic"
+
+// LabelReturnsFrom has Release.ReturnsFrom on the file of a release.
+const LabelReturnsFrom = "returns-from"
+
+// Returns has, by stack, the index of the leader's last return from a failed atomic release.
+func (s *Snapshot) Returns() map[string]Index {
+	returns := make(map[string]Index)
+	for _, f := range s.Files {
+		if f.Class == ClassRelease && f.Labels[LabelReturnsFrom] != "" {
+			stack, _, _ := strings.Cut(f.Name, "/")
+			returns[stack] = max(returns[stack], f.Meta.Created)
+		}
+	}
+	return returns
+}
 
 // ChangesHistory reports whether a change of this state is about a file of the class ClassRelease.
 func (s *Snapshot) ChangesHistory(c Change) bool {
@@ -48,8 +66,15 @@ type Release struct {
 	Images  []ReleaseImage `json:"images"`
 	Outcome ReleaseOutcome `json:"outcome"`
 	Why     string         `json:"why,omitempty"` // of the outcome, for the user
+	// Skipped: only a user's --to returns to the release, because it has never run, or has an earlier failed migration.
+	Skipped bool `json:"skipped,omitempty"`
 	// CannotReturn says why a rollback to this release is impossible; empty if it is possible. It is not stored.
 	CannotReturn string `json:"cannotReturn,omitempty"`
+}
+
+// IsGood reports whether a rollback may choose the release by itself.
+func (r *Release) IsGood() bool {
+	return (r.Outcome == ReleaseSucceeded || r.Outcome == ReleaseIncomplete) && !r.Skipped
 }
 
 // ReleaseImage is an image that a service of a release runs.
@@ -67,6 +92,7 @@ type ReleaseOutcome string
 const (
 	ReleaseRunning    ReleaseOutcome = "in progress"
 	ReleaseSucceeded  ReleaseOutcome = "succeeded"
+	ReleaseIncomplete ReleaseOutcome = "incomplete" // nothing has failed, but tasks lack a node
 	ReleaseFailed     ReleaseOutcome = "failed"
 	ReleaseRolledBack ReleaseOutcome = "rolled back"
 	ReleaseSuperseded ReleaseOutcome = "superseded" // the next release came before an outcome

@@ -18,6 +18,14 @@ import (
 //	PeerFacts.GossipUDPWaited     blame the distance for a closed port
 const For06 = true
 
+// Status06 is the part of a ServiceStatus for a command line that gets no Outcome: one of 0.6.0, or one whose leader is.
+type Status06 struct {
+	// Steady is nil unless the update is paused or waits for a dependency. It is Converged for tasks of any version.
+	Steady *bool `json:"steady,omitempty"`
+	// Unrouted: the service has no host name.
+	Unrouted bool `json:"unrouted,omitempty"`
+}
+
 // CannotAccept06 ends the refusal of a lapse if Consent.From06 is set.
 const CannotAccept06 = "A command line of " + OldestRelease + " cannot do that: upgrade it to " + ThisRelease + " first"
 

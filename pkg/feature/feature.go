@@ -11,6 +11,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/progress"
 	"github.com/orch-dev/orch/pkg/reconcile"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
@@ -28,8 +29,8 @@ type Feature struct {
 	// Plan is a part of each step of the leader, and of the forecast of --plan. It is pure. The forecast does not
 	// advance to its wake-up.
 	Plan reconcile.Step
-	// Awaited returns the feature's own services that must run before a deploy of these services is done.
-	Awaited func(snap *api.Snapshot, services []*api.Service) []*api.Service
+	// Judge takes the place of progress.Of, and calls it with what the feature knows about a change. It is pure.
+	Judge func(v *progress.View, c progress.Change) progress.Report
 
 	// Preflight refuses services that the nodes cannot run. It may ask the nodes, and changes nothing.
 	Preflight func(ctx context.Context, m *Manager, req *api.DeployRequest) error
@@ -116,14 +117,14 @@ func (l List) Steps() (steps []reconcile.Step) {
 	return steps
 }
 
-// Awaited returns the services that the features need for these services.
-func (l List) Awaited(snap *api.Snapshot, services []*api.Service) (awaited []*api.Service) {
+// Judge returns the outcome of a change.
+func (l List) Judge(v *progress.View, c progress.Change) progress.Report {
 	for _, f := range l {
-		if f.Awaited != nil {
-			awaited = append(awaited, f.Awaited(snap, services)...)
+		if f.Judge != nil {
+			return f.Judge(v, c)
 		}
 	}
-	return awaited
+	return progress.Of(v, c)
 }
 
 // Preflight returns the features' warnings, or the first refusal.

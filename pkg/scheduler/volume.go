@@ -23,6 +23,7 @@ type home struct {
 	removed string      // hostname of a removed node with the volume
 	held    []int       // nodes on which a lost task may still use the volume
 	follows bool        // all volumes are mirrors, which leave a node together with their tasks
+	standby string      // see volume.Home
 	apart   string      // where the volume is, if the task can use none of its nodes
 	reunion *VolumeMove // with apart: brings the volume to the task's other volumes
 	// database is set if volume is the path of a database's files, and no named volume.
@@ -33,6 +34,9 @@ type home struct {
 func (h *home) data() string {
 	if h.database != nil {
 		return h.database.String()
+	}
+	if h.standby != "" {
+		return "the primary copy of " + h.volume
 	}
 	return "the volume " + h.volume
 }
@@ -46,7 +50,7 @@ func (h *home) names(p *planner) string {
 	for _, i := range h.nodes {
 		name := p.nodes[i].Hostname
 		if p.nodes[i].State != api.NodeReady {
-			name += " (away)"
+			name += " (" + h.absence(p.nodes[i]) + ")"
 		}
 		names = append(names, name)
 	}
@@ -54,6 +58,17 @@ func (h *home) names(p *planner) string {
 		names = append(names, h.removed+" (removed)")
 	}
 	return strings.Join(names, ", ")
+}
+
+// absence describes a node of the home that is not ready.
+func (h *home) absence(n *api.Node) string {
+	switch {
+	case h.standby == "":
+		return "away"
+	case n.Absence == api.AbsenceDaemon:
+		return "only its daemon is away; " + h.standby + " has a current second copy"
+	}
+	return "away; " + h.standby + " has a current second copy"
 }
 
 // use is a task with its node.
@@ -159,7 +174,7 @@ func (p *planner) homeOfVolume(t *api.Task, m *api.Mount) *home {
 	if data == nil {
 		return nil
 	}
-	h := &home{volume: name, removed: data.Removed, follows: data.Follows}
+	h := &home{volume: name, removed: data.Removed, follows: data.Follows, standby: data.Standby}
 	for _, id := range data.Nodes {
 		h.nodes = append(h.nodes, p.position[id])
 	}

@@ -23,7 +23,7 @@ type releaseRow struct {
 }
 
 var outcomeHealth = map[api.ReleaseOutcome]health{
-	api.ReleaseRunning: busy, api.ReleaseSucceeded: good, api.ReleaseFailed: bad, api.ReleaseRolledBack: bad,
+	api.ReleaseRunning: busy, api.ReleaseSucceeded: good, api.ReleaseIncomplete: bad, api.ReleaseFailed: bad, api.ReleaseRolledBack: bad,
 }
 
 // releases returns the releases of a stack, or of all stacks, newest first.

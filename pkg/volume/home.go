@@ -15,6 +15,7 @@ type Home struct {
 	Nodes   []api.NodeID
 	Removed string // the hostname of a removed node with the data
 	Follows bool   // the data is mirrored, and leaves a node that the task must leave
+	Standby string // the hostname of the node with a mirror's second copy, if that is current
 }
 
 // Home returns where a replica's task must run for a volume; Judge says whether it may start there. Home returns nil
@@ -32,7 +33,11 @@ func (r *Records) Home(name string, t *api.Task, placed []*api.Task) *Home {
 		}
 		return home
 	case r.snap.Nodes[m.Primary.Node] != nil:
-		return &Home{Nodes: []api.NodeID{m.Primary.Node}, Follows: m.Made}
+		home := &Home{Nodes: []api.NodeID{m.Primary.Node}, Follows: m.Made}
+		if m.Current {
+			home.Standby = m.Second.Hostname
+		}
+		return home
 	case m.Made:
 		return &Home{Removed: m.Primary.Hostname}
 	}

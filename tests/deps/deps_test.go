@@ -72,6 +72,7 @@ var rules = map[string]rule{
 	"pkg/find":         {pure: true, ours: []string{"pkg/api"}},
 	// Planners that run other planners.
 	"pkg/change":             {pure: true, ours: []string{"internal/manual", "pkg/api", "pkg/capacity", "pkg/database", "pkg/find", "pkg/ipam", "pkg/network", "pkg/orchestrator", "pkg/passwords", "pkg/reconcile", "pkg/scheduler", "pkg/volume", "consensus/store"}},
+	"pkg/progress":           {pure: true, ours: []string{"pkg/api", "pkg/database", "pkg/find", "pkg/orchestrator", "pkg/overview", "pkg/scheduler"}},
 	"pkg/reconcile":          {pure: true, ours: []string{"pkg/api", "pkg/ipam", "pkg/orchestrator", "pkg/scheduler"}},
 	"pkg/reboot":             {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/database", "pkg/find", "pkg/orchestrator", "pkg/volume"}},
 	"pkg/risk":               {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/database", "pkg/find", "pkg/network", "pkg/overview", "pkg/reboot", "pkg/scheduler", "pkg/volume"}},
@@ -192,7 +193,7 @@ var rules = map[string]rule{
 	"pkg/feature/mirrors":      {ours: feature("internal/manual", "pkg/mirror", "pkg/overview", "pkg/reboot", "pkg/risk", "pkg/tree")},
 	"pkg/feature/netrules":     {ours: feature("pkg/addrset")},
 	"pkg/feature/notify":       {ours: feature("pkg/feature/notify/news", "pkg/feature/notify/send", "pkg/overview", "pkg/reboot")},
-	"pkg/feature/notify/news":  {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/doctor", "pkg/overview", "pkg/plain"}},
+	"pkg/feature/notify/news":  {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/doctor", "pkg/find", "pkg/overview", "pkg/plain", "pkg/progress"}},
 	"pkg/feature/notify/send":  {ours: []string{"pkg/api", "pkg/feature/notify/news"}, outside: []string{"github.com/emersion"}},
 	"pkg/feature/outliers":     {ours: feature("pkg/overview")},
 	"pkg/feature/reboots":      {ours: feature("pkg/reboot", "pkg/risk")},
@@ -266,7 +267,7 @@ var rules = map[string]rule{
 	"cmd/orch/internal/clitest":    {ours: []string{"pkg/api", "pkg/overview", "pkg/pki", "pkg/rpc"}},
 	"cmd/orch/internal/cmdtest":    {ours: append(commandLine("cli", "clitest", "filter", "table"), "pkg/api", "pkg/overview", "pkg/rpc"), outside: []string{"github.com/google/go-cmp", "github.com/spf13"}},
 	"cmd/orch/internal/contexts":   {ours: append(commandLine("humanize", "remote"), "pkg/api", "pkg/input", "pkg/pki", "pkg/rpc"), outside: []string{"github.com/gofrs/flock"}},
-	"cmd/orch/internal/converge":   {ours: append(commandLine("cli", "cliflag", "humanize", "retry", "terminal"), "pkg/api", "pkg/database", "pkg/overview", "pkg/rpc"), outside: []string{"github.com/spf13"}},
+	"cmd/orch/internal/converge":   {ours: append(commandLine("cli", "cliflag", "humanize", "retry", "terminal"), "pkg/api", "pkg/database", "pkg/overview", "pkg/progress", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/filter":     {ours: commandLine(), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/fit":        {pure: true, ours: commandLine()},
 	"cmd/orch/internal/humanize":   {ours: append(commandLine(), "pkg/overview", "pkg/plain"), outside: []string{"github.com/docker/go-units"}},
@@ -294,7 +295,7 @@ var rules = map[string]rule{
 
 // loop returns the packages that a loop may import: api, all planners, and more.
 func loop(more ...string) []string {
-	return append([]string{"pkg/api", "loadbalancer", "pkg/ipam", "pkg/network", "pkg/orchestrator", "pkg/outlier", "pkg/pki", "pkg/scheduler", "pkg/acme/certs", "pkg/database", "pkg/find", "pkg/reconcile", "pkg/volume"}, more...)
+	return append([]string{"pkg/api", "loadbalancer", "pkg/ipam", "pkg/network", "pkg/orchestrator", "pkg/outlier", "pkg/pki", "pkg/scheduler", "pkg/acme/certs", "pkg/database", "pkg/find", "pkg/progress", "pkg/reconcile", "pkg/volume"}, more...)
 }
 
 // feature returns the packages that a feature may import: those of a loop, the seam, and more.

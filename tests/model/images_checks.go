@@ -128,7 +128,7 @@ func (w *world) rollbackTargets() []api.Release {
 	must(err)
 	targets := map[string]api.Release{}
 	for at, r := range all {
-		if r.Outcome == api.ReleaseSucceeded && at+1 < len(all) && all[at+1].Stack == r.Stack {
+		if r.IsGood() && at+1 < len(all) && all[at+1].Stack == r.Stack {
 			targets[r.Stack] = r
 		}
 	}

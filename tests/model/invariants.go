@@ -37,6 +37,7 @@ const (
 	forecastsHold invariant = "the loss of a node costs what `orch risks` said"
 	oneAtATime    invariant = "`orch cluster reboot` takes one machine at a time"
 	successIsTrue invariant = "exit code 0 means that it is so"
+	verdictsAgree invariant = "a release's command, history and notification agree"
 	refusalIsTrue invariant = "a refused command changed nothing"
 	writtenOnce   invariant = "a repeated write happens once"
 	noInternal    invariant = "no command fails with an internal error"

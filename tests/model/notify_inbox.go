@@ -43,6 +43,9 @@ type inbox struct {
 
 	// earned counts the events of each service that have happened and were not told.
 	earned map[deployEvent]int
+	// releases counts each stack's releases that no bad news has used. A release also answers for services that it has
+	// not changed, and may fail by them.
+	releases map[string]int
 	// owed has the services with a new version, and the events that were told about that version or its stack.
 	owed map[string][]news.Event
 }
@@ -106,7 +109,7 @@ func (w *world) newInbox(name string, created api.Index, snap *api.Snapshot) *in
 	box := &inbox{
 		world: w, name: name, created: created, received: map[string]bool{}, confirmed: map[string]sender{},
 		broken: map[string][]string{}, mentioned: map[string][]string{}, wasDown: map[string]bool{}, told: map[string]bool{},
-		earned: map[deployEvent]int{}, owed: map[string][]news.Event{},
+		earned: map[deployEvent]int{}, releases: map[string]int{}, owed: map[string][]news.Event{},
 	}
 	for _, svc := range snap.Services {
 		if svc.Update.Running() || svc.Update.Paused() {
@@ -120,6 +123,12 @@ func (b *inbox) witness(before, after *api.Snapshot) {
 	for _, n := range after.Nodes {
 		if n.State != api.NodeReady {
 			b.wasDown[n.Hostname] = true
+		}
+	}
+	for _, f := range after.Files {
+		if f.Class == api.ClassRelease && before.Files[f.ID] == nil {
+			stack, _, _ := strings.Cut(f.Name, "/")
+			b.releases[stack]++
 		}
 	}
 	for id, svc := range after.Services {
@@ -238,9 +247,15 @@ func (b *inbox) hearDeploy(m *news.Message) {
 			b.owed[name] = append(heard, "")
 		}
 	}
+	isOfRelease := m.Event.Bad() && b.releases[m.Stack] > 0
+	if isOfRelease {
+		b.releases[m.Stack]--
+	}
 	for _, item := range m.Items {
 		event := eventOf(m, item)
-		if b.earned[deployEvent{item.Name, event}]--; b.earned[deployEvent{item.Name, event}] < 0 {
+		if b.earned[deployEvent{item.Name, event}] > 0 {
+			b.earned[deployEvent{item.Name, event}]--
+		} else if !isOfRelease {
 			b.complain(deployNews, "hears of %s for %s more often than that has happened", event, item.Name)
 		}
 		if heard, owed := b.owed[item.Name]; owed {

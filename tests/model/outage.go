@@ -98,6 +98,9 @@ func runOutage(s *step) {
 	layout := oneOf(s, anywhere, anywhere, onePerNode, portOnNode, volumePerSlot, twoTasksOnNode, twoTasksOnNode)
 	st := s.openSite(layout)
 	defer st.close()
+	if targetRecords.Encoded(s.state)[ops] == nil { // for the verdicts
+		s.orch("notify add %s https://hooks.invalid/%[1]s --deploys", ops)
+	}
 	if !st.start() {
 		s.excuse(siteDoesNotStart, siteStack)
 		return

@@ -100,8 +100,11 @@ func (st *site) ship(c *command, g goal) {
 
 func (st *site) checkWords(c *command, g goal) {
 	saysAllRuns := strings.Contains(c.stdout, "everything runs") && !strings.Contains(c.stdout, "not everything runs")
-	if short := st.shortOf(g); short != "" && (c.succeeded() || saysAllRuns) {
-		st.violate(successIsTrue, "%v has exited with %d, but %s has only %v:\n%s", c, c.status, short, st.running(short), c.stdout)
+	for _, service := range api.SortedKeys(g) {
+		isShort := st.shortOf(goal{service: g[service]}) != ""
+		if isShort && (c.succeeded() || saysAllRuns) && !st.warnsOfOthers(c, service) {
+			st.violate(successIsTrue, "%v has exited with %d, but %s has only %v:\n%s", c, c.status, service, st.running(service), c.stdout)
+		}
 	}
 	if st.dead != nil && strings.Contains(c.stdout, "on every node") {
 		st.violate(successIsTrue, "%v is dead, and %v says:\n%s", st.dead, c, c.stdout)

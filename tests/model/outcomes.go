@@ -31,6 +31,8 @@ var (
 		"A fault may have ended the canary that a command has left waiting.")
 	exitUnwatched = limit("exit-unwatched", successIsTrue, "reference/scheduling.md",
 		"Before that they watch new tasks for `update_config.monitor` (5 s); a first deploy watches only tasks without a health check.")
+	othersTrouble = limit("others-trouble", successIsTrue, "reference/scheduling.md",
+		"Trouble that the command has not caused is a warning, and the status is 0.")
 	lostTaskRuns = limit("lost-task-runs-on", successIsTrue, "reference/absences.md",
 		"It runs beside its successor until its node is back.")
 )
@@ -62,7 +64,7 @@ func (o *outcome) deployed(f *composeFile, prune bool) string {
 	for _, want := range f.services {
 		name := f.stack + "_" + want.name()
 		named = append(named, name)
-		if wrong := cmp.Or(o.hasSpec(name, f, &want), o.serviceRuns(name)); wrong != "" {
+		if wrong := cmp.Or(o.hasSpec(name, f, &want), o.runsOrIsExcused(name)); wrong != "" {
 			return wrong
 		}
 	}
@@ -111,10 +113,24 @@ func (o *outcome) canaryFailed(svc *api.Service) bool {
 func (o *outcome) stackRuns(stack string) (wrong string) {
 	for _, svc := range api.Sorted(o.state.Services) {
 		if svc.Stack == stack {
-			wrong = cmp.Or(wrong, o.serviceRuns(svc.Spec.Name))
+			wrong = cmp.Or(wrong, o.runsOrIsExcused(svc.Spec.Name))
 		}
 	}
 	return cmp.Or(wrong, o.gone(func(service, itsStack string) bool { return itsStack == stack && o.state.ServiceByName(service) == nil }))
+}
+
+// runsOrIsExcused is serviceRuns for a command on a whole stack.
+func (o *outcome) runsOrIsExcused(name string) string {
+	wrong := o.serviceRuns(name)
+	return when(wrong != "" && !o.warnsOfOthers(o.command, name), wrong)
+}
+
+// warnsOfOthers reports whether a command has left a service's tasks alone, and has warned of their trouble.
+func (w *world) warnsOfOthers(c *command, service string) bool {
+	was, is := c.before.ServiceByName(service), w.state.ServiceByName(service)
+	isUnchanged := was != nil && is != nil && was.SpecVersion == is.SpecVersion && was.Spec.Replicas == is.Spec.Replicas
+	hasWarned := strings.Contains(c.stderr, "service "+service+" has a problem") && !strings.Contains(c.stdout, "everything runs")
+	return isUnchanged && hasWarned && w.excuse(othersTrouble, c)
 }
 
 // serviceRuns checks that each slot of a service runs its spec, that nothing else of it runs, and that every node sends

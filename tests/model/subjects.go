@@ -44,6 +44,7 @@ func subjects() []subject {
 		{nil, watchMigrations},
 		{nil, watchAbsences},
 		{nil, watchCalls},
+		{nil, watchVerdicts},
 		{nil, watchAdvice}, // stays the last
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/progress"
 )
 
 func TestWhyFailedNetwork(t *testing.T) {
@@ -31,7 +32,8 @@ because remove services, replicas or published ports until the plan fits; ` + "`
 	if why := whyTask(snap, task, t0); !slices.Contains(why.Reasons, reason) {
 		t.Errorf("a task that prepares has the reasons %q", why.Reasons)
 	}
-	if status := serviceStatus(snap, snap.Services["web"], []*api.Task{task}, snap.Index, t0); status.Reason != "blog_web.1: "+reason {
+	snap.Tasks = map[api.TaskID]*api.Task{task.ID: task}
+	if status := progress.NewView(snap, snap.Index, t0).Status(snap.Services["web"]); status.Reason != "blog_web.1: "+reason {
 		t.Errorf("its service has the reason %q", status.Reason)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/orchestrator"
+	"github.com/orch-dev/orch/pkg/progress"
 	"github.com/orch-dev/orch/pkg/reboot"
 )
 
@@ -49,12 +50,13 @@ func (s *Server) Services(_ context.Context, req *api.ServicesRequest) (*api.Ser
 		return nil, find.NoStack(req.Stack)
 	}
 	now := s.Now()
-	status := statuses(snap, services, s.Acked(snap), now)
+	view := progress.NewView(snap, s.Acked(snap), now)
 	list := &api.ServiceList{Services: []api.ServiceEntry{}}
 	effects := reboot.PlannedAt(snap, now).Effects()
-	for i, svc := range services {
-		status[i].Reboot = effects[svc.ID]
-		list.Services = append(list.Services, api.ServiceEntry{Service: *shown(svc), Status: status[i]})
+	for _, svc := range services {
+		status := view.Status(svc)
+		status.Reboot = effects[svc.ID]
+		list.Services = append(list.Services, api.ServiceEntry{Service: *shown(svc), Status: status})
 	}
 	if req.Problems {
 		list.Problems = s.Features.Problems(snap, now)

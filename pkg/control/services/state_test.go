@@ -2,10 +2,7 @@ package services
 
 import (
 	"fmt"
-	"net/netip"
 	"time"
-
-	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
@@ -15,8 +12,6 @@ import (
 	"github.com/orch-dev/orch/pkg/feature/volumes"
 	"github.com/orch-dev/orch/pkg/feature/webui"
 )
-
-var comparable = cmpopts.EquateComparable(netip.Addr{})
 
 func describe(changes []api.Change) (out []string) {
 	for _, c := range changes {

@@ -12,6 +12,7 @@ import (
 	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/progress"
 	"github.com/orch-dev/orch/pkg/scheduler"
 	"github.com/orch-dev/orch/pkg/volume"
 )
@@ -182,7 +183,7 @@ func briefly(snap *api.Snapshot, t *api.Task, now time.Time) *api.Why {
 	if svc := snap.Services[t.ServiceID]; svc != nil && svc.IsCanary(t) {
 		why.Reasons = append(why.Reasons, "it is the canary: "+svc.Spec.Canary.String())
 	}
-	for _, text := range []string{t.Status.Message, t.Reason, awaitsNetwork(snap, t), placement(t)} {
+	for _, text := range []string{t.Status.Message, t.Reason, progress.AwaitsNetwork(snap, t), placement(t)} {
 		if text != "" && !slices.Contains(why.Reasons, text) {
 			why.Reasons = append(why.Reasons, text)
 		}
@@ -212,7 +213,7 @@ func whyService(snap *api.Snapshot, svc *api.Service, acked api.Index, now time.
 			slots[key] = t
 		}
 	}
-	status := serviceStatus(snap, svc, tasks, acked, now)
+	status := progress.NewView(snap, acked, now).Status(svc)
 	why := &api.Why{Kind: api.KindService, ID: string(svc.ID), Name: svc.Spec.Name}
 	verdict := judge(snap, svc, status)
 	why.Code = verdict.Code

@@ -52,12 +52,7 @@ func init() {
 }
 
 func allowReads() {
-	stream(api.CallWatchStack, func(j *judge, req *api.StackRequest) { j.optionalStack(req.Stack) }, func(j *judge, res *api.StackStatus) {
-		keep(&res.Services, func(s api.ServiceStatus) bool {
-			svc := j.snap.ServiceByName(s.Name)
-			return svc != nil && (j.ownsService(svc) || followsRoutes(svc))
-		})
-	})
+	stream(api.CallWatchStack, (*judge).watchStack, (*judge).stackStatus)
 	stream(api.CallStackLogs, func(j *judge, req *api.StackLogsRequest) { j.stack(req.Stack) }, harmless)
 	stream(api.CallServiceLogs, func(j *judge, req *api.ServiceLogsRequest) { j.serviceOrTask(&req.Service) }, harmless)
 	stream(api.CallEvents, harmless, func(j *judge, res *api.Events) {

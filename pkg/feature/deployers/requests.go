@@ -219,6 +219,36 @@ func (j *judge) attach(req *api.AttachRequest) {
 }
 
 // optionalStack is stack for a filter.
+func (j *judge) watchStack(req *api.StackRequest) {
+	j.optionalStack(req.Stack)
+	if req.Goal == nil {
+		return
+	}
+	if req.Goal.Deploy {
+		j.stack(req.Stack)
+	}
+	for _, name := range api.SortedKeys(req.Goal.Services) {
+		if svc := j.snap.ServiceByName(name); svc != nil && !j.ownsService(svc) {
+			j.refuse("follow the service %s", name)
+		}
+	}
+}
+
+// stackStatus leaves out the services of others. One may get the name of a goal's service after the request.
+func (j *judge) stackStatus(res *api.StackStatus) {
+	isVisible := func(name string) bool {
+		svc := j.snap.ServiceByName(name)
+		return svc != nil && (j.ownsService(svc) || followsRoutes(svc))
+	}
+	keep(&res.Services, func(s api.ServiceStatus) bool { return isVisible(s.Name) })
+	if res.Outcome == nil {
+		return
+	}
+	isOwnOrGone := func(p api.OutcomePart) bool { return isVisible(p.Service) || j.snap.ServiceByName(p.Service) == nil }
+	keep(&res.Outcome.Parts, isOwnOrGone)
+	keep(&res.Outcome.Troubled, isOwnOrGone)
+}
+
 func (j *judge) optionalStack(name string) {
 	if name != "" {
 		j.stack(name)

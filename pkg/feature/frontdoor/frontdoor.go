@@ -31,7 +31,6 @@ func New(cfg Config) feature.Feature {
 		Plan: func(snap *api.Snapshot, now time.Time, newID func() string) ([]api.Change, time.Time) {
 			return append(planService(snap, newID, now), forgetRemovedProxies(snap)...), time.Time{}
 		},
-		Awaited:   awaited,
 		Preflight: preflight,
 		Configure: configure,
 		Problems: func(snap *api.Snapshot, now time.Time) []api.Problem {

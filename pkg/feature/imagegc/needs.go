@@ -62,7 +62,7 @@ func recentImages(releases []api.Release) (images []api.ReleaseImage) {
 	}
 	lastGood := make(map[string]int) // by stack
 	for at, r := range releases {
-		if r.Outcome == api.ReleaseSucceeded && followedBy(at, 1) {
+		if r.IsGood() && followedBy(at, 1) {
 			lastGood[r.Stack] = at
 		}
 	}

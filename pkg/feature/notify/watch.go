@@ -12,6 +12,7 @@ import (
 	"github.com/orch-dev/orch/pkg/feature/notify/news"
 	"github.com/orch-dev/orch/pkg/feature/notify/send"
 	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/progress"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/wait"
 )
@@ -50,25 +51,30 @@ type watcher struct {
 	watches   map[string]news.Watch // by target
 	usage     *api.ClusterUsage
 	sampled   time.Time
-	overtaken [][]api.ServiceEntry // that no look has reported yet
+	overtaken []news.Past // that no look has reported yet
 }
 
 // follow sends overtaken deploys, which may have ended between two looks. It drops them if the looks fall far behind.
-func (s server) follow(ctx context.Context, to chan<- []api.ServiceEntry) {
+func (s server) follow(ctx context.Context, to chan<- news.Past) {
 	before := s.Replica.Snapshot()
 	_ = s.Replica.Await(ctx, func(after *api.Snapshot) (bool, error) { // fails only with ctx
-		if services := news.Overtaken(before, after); len(services) > 0 && len(to) < cap(to) {
-			to <- services
+		if subjects := news.Overtaken(before, after); len(subjects) > 0 && len(to) < cap(to) {
+			to <- news.Past{Moment: s.momentOf(before), Subjects: subjects}
 		}
 		before = after
 		return false, nil
 	})
 }
 
+// momentOf returns a state as the history of releases sees it now.
+func (s server) momentOf(snap *api.Snapshot) news.Moment {
+	return news.Moment{View: progress.NewView(snap, snap.Index, s.Timestamp()), Judge: s.Features.Judge}
+}
+
 // watch queues messages until the leader's term ends. Without targets it asks nothing.
 func (s server) watch(ctx context.Context, client *rpc.Client) {
 	w := &watcher{server: s, client: client}
-	overtaken := make(chan []api.ServiceEntry, 100)
+	overtaken := make(chan news.Past, 100)
 	go s.follow(ctx, overtaken)
 	for interval, failing := tick, false; wait.Sleep(ctx, interval); {
 		for len(overtaken) > 0 {
@@ -104,10 +110,11 @@ func (w *watcher) step(ctx context.Context) error {
 	if anticipates(cluster, w.Replica.Snapshot()) {
 		return nil
 	}
-	in := news.Input{Problems: overview.Problems(cluster), Planned: overview.Planned(cluster), Services: cluster.Services, Overtaken: w.overtaken, Now: w.Now()}
+	in := news.Input{Problems: overview.Problems(cluster), Planned: overview.Planned(cluster), Overtaken: w.overtaken, Now: w.Now()}
 	var watches map[string]news.Watch
 	_, err = w.Replica.CommitPlan(ctx, func(snap *api.Snapshot) (all []api.Change, err error) {
 		watches = make(map[string]news.Watch)
+		in.Present = w.momentOf(snap)
 		targets, err := listeners(snap)
 		for name, t := range targets {
 			if before[name] == nil {

@@ -49,7 +49,7 @@ func (s stored) mayBeReturned() bool { return s.isAtomic() && s.hasFailed() && s
 
 // isReturned reports whether the next release is the return from this one.
 func (s stored) isReturned(snap *api.Snapshot) bool {
-	next := snap.Files[idOf(s.Labels[labelStack], s.number()+1)]
+	next := snap.Files[idOf(s.stack(), s.number()+1)]
 	return next != nil && stored{next}.returnsFrom() == s.number()
 }
 
@@ -69,7 +69,7 @@ func planReturn(in change.Input) []api.Change {
 }
 
 func (s stored) makeReturn(in change.Input) (*change.Plan, error) {
-	stack := s.Labels[labelStack]
+	stack := s.stack()
 	h := historyIn(in.Snapshot, stack)
 	target := h.lastGood()
 	switch {
@@ -99,7 +99,7 @@ func mayMeetOutage(svc *api.Service) bool {
 }
 
 func (s stored) returnTo(in change.Input, target int) (*change.Plan, error) {
-	back, err := planRollback(in.Snapshot, &api.RollBackStackRequest{Stack: s.Labels[labelStack], To: target})
+	back, err := planRollback(in.Snapshot, &api.RollBackStackRequest{Stack: s.stack(), To: target})
 	if err != nil {
 		return nil, err
 	}
@@ -108,12 +108,12 @@ func (s stored) returnTo(in change.Input, target int) (*change.Plan, error) {
 	return change.Make(in, back.Deploy)
 }
 
-// lastGood returns the number of the last release that has succeeded and was not undone; 0 if there is none. Unlike
+// lastGood returns the number of the last good release that was not undone; 0 if there is none. Unlike
 // the default of a user's rollback, it may have today's content: the failed release may only have tried that again.
 func (h history) lastGood() int {
 	undone := h.undone()
 	for _, s := range slices.Backward(h) {
-		if s.outcome() == api.ReleaseSucceeded && !undone[s.number()] {
+		if s.isGood() && !undone[s.number()] {
 			return s.number()
 		}
 	}
@@ -124,17 +124,22 @@ func (h history) lastGood() int {
 func describeReturn(p *change.Plan, d change.Deploy, r *api.Release) {
 	r.ReturnsFrom = d.ReturnsFrom
 	r.Stays = begunSteps(p.Before(), d)
-	r.Message = fmt.Sprintf("automatic, because release %d has failed", d.ReturnsFrom)
-	if len(r.Stays) > 0 {
-		r.Message = shortened(r.Message + "; the effect of " + strings.Join(r.Stays, ", ") + " stays")
+	r.Message = shortened(fmt.Sprintf("automatic, because release %d has failed%s", d.ReturnsFrom, staying(r.Stays)))
+}
+
+// staying returns the end of a sentence about a return, which names the steps whose work it does not undo.
+func staying(steps []string) string {
+	if len(steps) == 0 {
+		return ""
 	}
+	return "; the effect of " + strings.Join(steps, ", ") + " stays"
 }
 
 // adoptUnfinished makes the last release atomic, if an atomic deploy asks for just that release again before it has
 // succeeded. A rollback stays as it is: there is no return from a return.
 func adoptUnfinished(p *change.Plan, d change.Deploy) {
 	h := historyIn(p.Before(), d.Stack)
-	if len(h) == 0 || !h.last().open() {
+	if len(h) == 0 || !h.isOpen(h.last()) {
 		return
 	}
 	last := h.last()

@@ -90,14 +90,14 @@ func TestAtomicHistories(t *testing.T) {
 	}{
 		"a good release stays": {func(c *cluster) { c.do(atomically(web("v2"))) }, []string{"2 v2: succeeded"}, "v2"},
 		"without the flag":     {func(c *cluster) { c.do(web("bad")) }, []string{"2 bad: failed"}, ""},
-		"a canary":             {func(c *cluster) { c.do(atomically(deploy(canary))) }, []string{"2 bad: failed", "3 v1 to 1: succeeded"}, "v1"},
+		"a canary":             {func(c *cluster) { c.do(atomically(deploy(canary))) }, []string{"2 bad: rolled back", "3 v1 to 1: succeeded"}, "v1"},
 		"twice": {
 			func(c *cluster) { c.do(atomically(web("bad"))); c.do(atomically(web("bad"))) },
-			[]string{"2 bad: failed", "3 v1 to 1: succeeded", "4 bad: failed", "5 v1 to 3: succeeded"}, "v1",
+			[]string{"2 bad: rolled back", "3 v1 to 1: succeeded", "4 bad: rolled back", "5 v1 to 3: succeeded"}, "v1",
 		},
 		"past a failed and a superseded release": {
 			func(c *cluster) { c.do(web("bad")); c.do(web("slow")); c.do(atomically(web("bad"))) },
-			[]string{"2 bad: failed", "3 slow: superseded", "4 bad: failed", "5 v1 to 1: succeeded"}, "v1",
+			[]string{"2 bad: failed", "3 slow: superseded", "4 bad: rolled back", "5 v1 to 1: succeeded"}, "v1",
 		},
 		"past a release that a user has undone": {
 			func(c *cluster) {
@@ -105,13 +105,13 @@ func TestAtomicHistories(t *testing.T) {
 				c.start(must(planRollback(c.snap(), &api.RollBackStackRequest{Stack: "shop"})).Deploy)
 				c.do(atomically(web("bad")))
 			},
-			[]string{"2 v2: succeeded", "3 v1 to 1: superseded", "4 bad: failed", "5 v1 to 1: succeeded"}, "v1",
+			[]string{"2 v2: succeeded", "3 v1 to 1: superseded", "4 bad: rolled back", "5 v1 to 1: succeeded"}, "v1",
 		},
 		"a later deploy takes over": {
 			func(c *cluster) { c.do(atomically(web("slow"))); c.do(web("bad")) }, []string{"2 slow: superseded", "3 bad: failed"}, "",
 		},
 		"an unchanged deploy adopts a release under way": {
-			func(c *cluster) { c.do(web("slow")); c.do(atomically(web("slow"))) }, []string{"2 slow: failed", "3 v1 to 1: succeeded"}, "v1",
+			func(c *cluster) { c.do(web("slow")); c.do(atomically(web("slow"))) }, []string{"2 slow: rolled back", "3 v1 to 1: succeeded"}, "v1",
 		},
 		"an unchanged deploy after a success": {func(c *cluster) { c.do(atomically(web("v1"))) }, nil, "v1"},
 	} {
@@ -190,7 +190,7 @@ func TestFailedReturnIsNotReturned(t *testing.T) {
 	c.do(atomically(deploy(service("web", "bad"))))
 	c.do(atomically(deploy(service("db", "d1"), service("web", "v1"))))
 	c.run(20 * time.Minute)
-	equal(t, "history", []string{"1 v1: succeeded", "2 bad: failed", "3 v1 to 1: failed", "4 d1: failed", "5 to 1: failed"}, c.outcomes())
+	equal(t, "history", []string{"1 v1: succeeded", "2 bad: rolled back", "3 v1 to 1: failed", "4 d1: rolled back", "5 to 1: failed"}, c.outcomes())
 }
 
 func TestAtomicRecordsWhyItCannotReturn(t *testing.T) {

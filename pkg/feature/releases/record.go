@@ -11,6 +11,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/progress"
 )
 
 // maxText limits a message and the reason of an outcome, in bytes.
@@ -93,18 +94,20 @@ func released(p *change.Plan) map[string]*api.Release {
 	return releases
 }
 
-// deploys reports whether a deploy changes anything that users see. A new login for a registry is not such a change.
+// deploys reports whether a deploy changes anything that users see.
 func deploys(p *change.Plan) bool {
-	seen := func(o change.Outcome) bool {
-		if old := p.Before().Services[o.Service.ID]; old != nil && o.Action == api.ActionUpdated {
-			next := o.Service.Spec
-			next.Task.RegistryAuth = old.Spec.Task.RegistryAuth
-			return !reflect.DeepEqual(old.Spec, next)
-		}
-		return o.Action != api.ActionUnchanged
-	}
-	return slices.ContainsFunc(p.Outcomes, seen) ||
+	return slices.ContainsFunc(p.Outcomes, func(o change.Outcome) bool { return isSeen(p, o) }) ||
 		slices.ContainsFunc(p.Changes, func(c api.Change) bool { return c.File != nil || c.Network != nil })
+}
+
+// isSeen reports whether users see a change of a service. A new login for a registry is not such a change.
+func isSeen(p *change.Plan, o change.Outcome) bool {
+	if old := p.Before().Services[o.Service.ID]; old != nil && o.Action == api.ActionUpdated {
+		next := o.Service.Spec
+		next.Task.RegistryAuth = old.Spec.Task.RegistryAuth
+		return !reflect.DeepEqual(old.Spec, next)
+	}
+	return o.Action != api.ActionUnchanged
 }
 
 // goesBack reports whether a deploy is a rollback to another release than the present one. It is a release even if it
@@ -156,23 +159,25 @@ func extend(p *change.Plan, e *encoder, r *api.Release) ([]api.Change, error) {
 		if err != nil {
 			return nil, err
 		}
+		next = next.answering(p, changed, h.last().unproven())
 		next = next.undoing(slices.Concat(slices.Sorted(maps.Keys(h[len(h)-1:].undone())), undone))
 		next.Meta, next.UpdatedAt = h.last().Meta, p.Now()
 		return []api.Change{{File: next.File}}, nil
 	}
 	var changes []api.Change
+	var unproven []string
+	expired := h[:max(0, len(h)+1-api.MaxReleases)]
 	if r.Number = 1; len(h) > 0 {
 		r.Number = h.last().number() + 1
-		e.load(p.Before())
-		if closed := h.last().closed(p.Before(), e.services, r); closed != h.last() {
-			changes = append(changes, api.Change{File: closed.File})
-		}
+		before := viewOf(p.Before(), p.Now())
+		changes = h[len(expired):].overtake(before, p, r)
+		unproven = h.last().stillUnproven(before)
 	}
 	next, err := e.store(p.After(), r, changed)
 	if err != nil {
 		return nil, err
 	}
-	expired := h[:max(0, len(h)+1-api.MaxReleases)]
+	next = next.answering(p, changed, unproven)
 	return slices.Concat(changes, []api.Change{{File: next.undoing(undone).File}}, expired.removal()), nil
 }
 
@@ -210,16 +215,40 @@ func inherited(p *change.Plan, stack string) (history, error) {
 	return history{first}, err
 }
 
-// closed returns the release with its final outcome, when the next one comes.
-func (s stored) closed(snap *api.Snapshot, services []*api.Service, next *api.Release) stored {
-	if next.ReturnsFrom != 0 { // its failure is why the stack returns
-		return s
+// overtake gives the open releases their outcomes when the next one comes, and returns the changes that store these.
+func (h history) overtake(before *progress.View, p *change.Plan, next *api.Release) (changes []api.Change) {
+	for i, s := range h {
+		if !h.isOpen(s) {
+			continue
+		}
+		h[i] = s.closed(before, p, next)
+		if isInherited := s.Meta.Created == 0; isInherited || h[i] != s {
+			changes = append(changes, api.Change{File: h[i].File})
+		}
 	}
-	if s.open() && len(services) > 0 {
-		s, _ = s.judged(snap, services, tasksByService(snap), next.At)
+	return changes
+}
+
+// closed returns the release with the outcome that it has when the next one comes. It stays in progress if the next
+// one replaces none of its tasks.
+func (s stored) closed(before *progress.View, p *change.Plan, next *api.Release) stored {
+	if next.ReturnsFrom == s.number() {
+		return s.with(verdict{outcome: api.ReleaseRolledBack, why: s.Labels[labelWhy], output: s.Labels[labelOutput]})
+	}
+	if len(find.Services(before.Snap, s.stack())) > 0 { // see mayReturn
+		report := progress.Of(before, s.change(before))
+		s = s.recording(before, &report)
+	}
+	isReplaced := func(name string) bool {
+		old := before.Service(name)
+		if old == nil {
+			return false
+		}
+		svc := p.After().Services[old.ID]
+		return svc == nil || !old.Spec.SameTasks(&svc.Spec)
 	}
 	switch {
-	case s.outcome() != api.ReleaseRunning:
+	case s.outcome() != api.ReleaseRunning, !slices.ContainsFunc(s.answersFor(before), isReplaced):
 		return s
 	case next.RollbackTo != 0:
 		return s.with(verdict{outcome: api.ReleaseRolledBack, why: api.ReasonRequested.Text()})

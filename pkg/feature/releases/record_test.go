@@ -88,28 +88,28 @@ func TestOutcomes(t *testing.T) {
 			c.do(deploy(service("web", "slow")))
 			c.do(steer(api.SteerPause))
 		}, []string{"2 slow: in progress"}},
-		"clients fail": {func(c *cluster) {
+		"clients are served worse": {func(c *cluster) {
 			c.start(deploy(service("web", "web:2")))
 			svc := *c.snap().ServiceByName("shop_web")
 			svc.Update = new(*svc.Update)
-			svc.Update.Verdict = &api.Verdict{Why: "40% of the requests fail", Errors: true}
+			svc.Update.Verdict = &api.Verdict{Why: "the responses are slower"}
 			c.commit(api.Change{Service: &svc})
 			c.run(time.Minute)
 			c.do(deploy(service("new", "new:1"), service("web", "web:2")))
-		}, []string{"2 web:2: succeeded: shop_web: 40% of the requests fail", "3 new:1: succeeded"}},
+		}, []string{"2 web:2: succeeded: shop_web: the responses are slower", "3 new:1: succeeded"}},
 		"a failed job stays": {func(c *cluster) {
 			migrate := service("migrate", "bad")
 			migrate.Mode, migrate.Restart.Condition = api.ModeReplicatedJob, api.RestartNone
 			c.do(deploy(migrate, service("web", "web:2")))
 			c.do(steer(api.SteerRollback))
-		}, []string{"2 bad web:2: failed: shop_migrate: its tasks fail",
-			"3 web:1: failed: shop_migrate: it has failed before, and would run again in a rollback to this release"}},
+		}, []string{"2 bad web:2: failed: shop_migrate: shop_migrate.1: exit code 1",
+			"3 web:1: succeeded: shop_migrate: it has failed before, and would run again in a rollback to this release"}},
 		"superseded": {func(c *cluster) {
 			c.start(deploy(service("web", "web:2")))
 			c.do(deploy(service("web", "web:3")))
 		}, []string{"2 web:2: superseded", "3 web:3: succeeded"}},
 		"a new service crashes": {func(c *cluster) { c.do(deploy(service("new", "bad"), service("web", "web:1"))) },
-			[]string{"2 bad: failed: shop_new: its tasks fail"}},
+			[]string{"2 bad: failed: shop_new: shop_new.1: exit code 1"}},
 		"a new service hangs": {func(c *cluster) {
 			c.do(deploy(service("new", "slow"), service("web", "web:1")))
 			c.run(time.Hour)

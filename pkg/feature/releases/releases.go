@@ -3,6 +3,7 @@
 //	stored.go    the form of a release in the state; encoder.go writes it
 //	record.go    adds a release to a user's change
 //	outcome.go   the leader's step, which records how a release has ended; copies.go keeps old secrets and configs
+//	goal.go      which services a release answers for; judge.go gives commands and notifications the same answer
 //	rollback.go  turns a release into a deploy; rules.go keeps its ports guarded
 //	atomic.go    returns a stack from a failed atomic release; atomic_steps.go and atomic_guards.go say what stays
 //	undone.go    keeps a rollback from returning to what an earlier one has undone
@@ -28,6 +29,7 @@ func New() feature.Feature {
 		Check:     new(recorder).record,
 		Plan:      step,
 		RunLeader: returnFailed,
+		Judge:     judge,
 		ServeManager: func(mux *rpc.Mux, m *feature.Manager) {
 			s := server{m}
 			rpc.Serve(mux, api.CallReleases, s.list)

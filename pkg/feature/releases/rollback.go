@@ -76,7 +76,7 @@ func (h history) target(snap *api.Snapshot, req *api.RollBackStackRequest) (int,
 		switch {
 		case r.Number == present && r.RollbackTo != 0 && r.Outcome != api.ReleaseFailed:
 			present = r.RollbackTo
-		case r.Number >= present, r.Outcome != api.ReleaseSucceeded, undone[r.Number]:
+		case r.Number >= present, !r.IsGood(), undone[r.Number]:
 		case !h[at].sameAs(snap, h.last()):
 			return at, nil
 		}
@@ -96,7 +96,8 @@ func (b *rollback) warn(format string, args ...any) {
 // warnOfSkipped names the newest of the passed releases whose outcome was never known. The user may expect that one.
 func (b *rollback) warnOfSkipped(passed history, undone map[int]bool) {
 	for _, s := range slices.Backward(passed) {
-		if s.outcome() == api.ReleaseSuperseded && !undone[s.number()] {
+		isUnknown := s.outcome() == api.ReleaseSuperseded || s.outcome() == api.ReleaseRunning
+		if isUnknown && !undone[s.number()] {
 			b.warn("the rollback passes release %[1]d, which another one replaced before it had succeeded: `--to %[1]d` returns to it", s.number())
 			return
 		}

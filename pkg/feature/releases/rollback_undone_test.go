@@ -51,7 +51,10 @@ func TestFixWithoutAllNodesSucceeds(t *testing.T) {
 	}
 	release("web:1")
 	release("web:2")
-	equal(t, "the history", "2 web:2: succeeded: shop_web: 1 of 2 tasks had no node", c.history()[1])
+	equal(t, "the history", "2 web:2: incomplete: shop_web: no suitable node: 1 full with 1 of this service", c.history()[1])
+	release("web:3")
+	c.rollBack(0)
+	equal(t, "a rollback returns to it", []string{"web:2"}, c.runningImages())
 }
 
 func TestReleaseSucceedsBesideAServiceWithoutNode(t *testing.T) {

@@ -56,8 +56,8 @@ func beforeFailedReleases(p *change.Plan, svc *api.Service) *api.ServiceSpec {
 	if len(h) == 0 {
 		return nil
 	}
-	if h.last().open() { // the leader's step may be still to come
-		h[len(h)-1], _ = h.last().judged(snap, find.Services(snap, svc.Stack), tasksByService(snap), p.Now())
+	if h.isOpen(h.last()) { // the leader's step may be still to come
+		h[len(h)-1], _ = h.last().judged(viewOf(snap, p.Now()))
 	}
 	sound := len(h) - 1
 	for sound >= 0 && h[sound].hasFailed() {

@@ -28,7 +28,12 @@ const (
 	labelFiles   = "files"  // IDs of the stack's secrets and configs in the release, separated by spaces
 	labelUndone  = "undone" // of a rollback: the numbers of the releases with a version that it has left, likewise
 
-	labelReturnsFrom = "returns-from" // the number of the failed atomic release that this one undoes
+	labelDeploy   = "deploy"   // set for a deploy or rollback of the whole stack
+	labelChanged  = "changed"  // the names of the services that the release has changed, separated by spaces
+	labelUnproven = "unproven" // likewise, other services whose version had not worked yet
+	labelSkipped  = "skipped"  // set for api.Release.Skipped
+	labelOutput   = "output"   // of a failed atomic release: the output of the task, which the return removes
+
 	labelNotReturned = "not-returned" // why a failed atomic release stays
 )
 
@@ -69,7 +74,7 @@ func (e *encoder) store(snap *api.Snapshot, r *api.Release, changed map[string]b
 		labels[api.LabelAtomic] = "true"
 	}
 	if r.ReturnsFrom != 0 {
-		labels[labelReturnsFrom] = strconv.Itoa(r.ReturnsFrom)
+		labels[api.LabelReturnsFrom] = strconv.Itoa(r.ReturnsFrom)
 	}
 	return stored{&api.File{
 		ID: idOf(r.Stack, r.Number), Class: api.ClassRelease, Name: name, Data: data, CreatedAt: r.At, UpdatedAt: r.At, Labels: labels,
@@ -92,7 +97,7 @@ func (s stored) isAtomic() bool { return s.Labels[api.LabelAtomic] != "" }
 
 // returnsFrom returns the number of the failed atomic release that the leader has undone with this one; otherwise 0.
 func (s stored) returnsFrom() int {
-	n, _ := strconv.Atoi(s.Labels[labelReturnsFrom])
+	n, _ := strconv.Atoi(s.Labels[api.LabelReturnsFrom])
 	return n
 }
 
@@ -104,6 +109,8 @@ func (s stored) with(v verdict) stored {
 	next := *s.File
 	next.Labels = maps.Clone(s.Labels)
 	next.Labels[labelOutcome], next.Labels[labelWhy] = string(v.outcome), v.why
+	setLabel(next.Labels, labelOutput, v.output)
+	setFlag(next.Labels, labelSkipped, v.isSkipped)
 	return stored{&next}
 }
 
@@ -113,6 +120,22 @@ func (s stored) labelled(label, value string) stored {
 	next.Labels = maps.Clone(s.Labels)
 	next.Labels[label] = value
 	return stored{&next}
+}
+
+// setLabel deletes a label without a value.
+func setLabel(labels map[string]string, name, value string) {
+	if value == "" {
+		delete(labels, name)
+		return
+	}
+	labels[name] = value
+}
+
+func setFlag(labels map[string]string, name string, isSet bool) {
+	delete(labels, name)
+	if isSet {
+		labels[name] = "true"
+	}
 }
 
 // read decodes the release, and its content unless c is nil.
@@ -128,6 +151,7 @@ func (s stored) read(c *content) (r api.Release, _ error) {
 		return r, fmt.Errorf("read release %s: %w", s.Name, err)
 	}
 	r.Outcome, r.Why = s.outcome(), s.Labels[labelWhy]
+	r.Skipped = s.Labels[labelSkipped] != ""
 	r.Atomic = s.isAtomic()
 	r.ReturnsFrom = s.returnsFrom()
 	r.NotReturned = s.notReturned()

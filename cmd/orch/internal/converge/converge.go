@@ -1,5 +1,5 @@
-// Package converge waits until the services of a deploy or an update run. It shows the progress, and fails
-// as soon as further waiting is useless. A command defines Flags, and calls Await with its Goal.
+// Package converge waits until the services of a deploy or an update run. It shows the progress, and puts
+// the leader's verdict into words. A command defines Flags, and calls Await with its Goal.
 package converge
 
 import (
@@ -32,20 +32,49 @@ func (w *Flags) Define(cmd *cobra.Command, timeout time.Duration) {
 
 // Goal is the change that a command waits for.
 type Goal struct {
-	Stack    string
-	Services []string        // only these, by full names; empty: all of the stack
-	Index    api.Index       // of the change
-	Updated  map[string]bool // services whose update has to succeed
-	Changed  map[string]bool // services that have to run the spec of this change
-	// Beside has the services whose change starts no update, such as scaling. An earlier update may stay on hold.
-	Beside map[string]bool
-	// Repaired: the change may have removed the cause of earlier failures, which the status still counts.
-	Repaired bool
+	api.Goal
+	Stack string // empty unless the goal is a deploy
+}
+
+// GoalOf returns the goal of a command that asks the same of some services.
+func GoalOf(index api.Index, aim api.Aim, services ...string) Goal {
+	g := Goal{Goal: api.Goal{Index: index, Services: make(map[string]api.Aim)}}
+	for _, name := range services {
+		g.Services[name] = aim
+	}
+	return g
+}
+
+// GoalOfDeploy returns the goal of a deploy, or of a stack's rollback.
+func GoalOfDeploy(stack string, res *api.DeployResponse) Goal {
+	g := Goal{Stack: stack, Goal: api.Goal{Index: res.Index, Deploy: true, Services: make(map[string]api.Aim)}}
+	for _, s := range res.Services {
+		switch api.Action(s.Action) {
+		case api.ActionRemoved:
+		case api.ActionUnchanged:
+			g.Services[s.Name] = api.AimUnchanged
+		default:
+			g.Services[s.Name] = api.AimChanged
+		}
+	}
+	return g
+}
+
+// names returns the full names of the goal's services, sorted.
+func (g Goal) names() []string { return api.SortedKeys(g.Services) }
+
+func (g Goal) has(service string) bool { return g.Services[service] != "" }
+
+func (g Goal) hasChanged(service string) bool { return g.Services[service] == api.AimChanged }
+
+// hasChangedOthers reports whether the goal is a deploy that has changed a further service.
+func (g Goal) hasChangedOthers(service string) bool {
+	return g.Deploy && slices.ContainsFunc(g.names(), func(name string) bool { return name != service && g.hasChanged(name) })
 }
 
 func (g Goal) name() string {
 	if g.Stack == "" {
-		return strings.Join(g.Services, ", ")
+		return strings.Join(g.names(), ", ")
 	}
 	return g.Stack
 }
@@ -53,7 +82,7 @@ func (g Goal) name() string {
 // hint is the command that shows the goal's tasks.
 func (g Goal) hint() string {
 	if g.Stack == "" {
-		return "orch service ps " + g.Services[0]
+		return "orch service ps " + g.names()[0]
 	}
 	return "orch stack ps " + g.Stack
 }
@@ -71,19 +100,19 @@ func (w *Flags) Await(cmd *cobra.Command, c *cli.Daemon, g Goal) error {
 	ctx, limit := w.startLimit(cmd, client, g)
 	defer limit.stop()
 	out, start := cli.ProgressOut(cmd), time.Now()
-	progress := newProgress(out, start, g.Changed)
-	watch := &stackWatch{Goal: g, now: time.Now, start: start}
+	screen := newDisplay(out, start, g)
+	watch := &stackWatch{Goal: g, now: time.Now}
 	watch.show = func(status *api.StackStatus) {
 		limit.allowCanary(g.canaryWait(status))
-		progress.show(status)
-		if warnings := slices.Concat(watch.verdictWarnings(status), watch.nodeWarnings(status), watch.dependencyWarnings(status)); len(warnings) > 0 {
+		screen.show(status)
+		if warnings := watch.newWarnings(status); len(warnings) > 0 {
 			cli.PrintWarnings(cmd, warnings)
-			progress.screen = nil // continue below the warnings
+			screen.lines = nil // continue below the warnings
 		}
 	}
 	watch.outage.Tell = func(line string) {
 		fmt.Fprintln(cmd.ErrOrStderr(), line)
-		progress.screen = nil // continue below that line
+		screen.lines = nil // continue below that line
 	}
 	err = watch.run(ctx, client)
 	switch {
@@ -92,20 +121,9 @@ func (w *Flags) Await(cmd *cobra.Command, c *cli.Daemon, g Goal) error {
 		watch.report(cmd, c, time.Since(start))
 		return nil
 	case errors.Is(context.Cause(ctx), context.DeadlineExceeded):
-		return fmt.Errorf("not everything runs after %s; the cluster continues:\n%s%s", limit.length(), troubles(watch.last), watch.achieved(watch.last))
+		return fmt.Errorf("not everything runs after %s; the cluster continues:\n%s%s", limit.length(), troubles(watch.last), achieved(watch.last))
 	case ctx.Err() != nil:
 		return fmt.Errorf("stopped waiting for %s; the cluster continues (see `%s`)", g.name(), g.hint())
 	}
 	return err
-}
-
-// isAdded reports whether orch runs a service on behalf of a stack's own services. A stack's status lists it only if
-// the stack needs it, so commands wait for it too. Its ports serve other services, and are not printed.
-func isAdded(service string) bool { return service == api.DoorServiceName }
-
-// hasSubject reports whether a status still has something of the goal. The front door may outlive the named services.
-func (g Goal) hasSubject(status *api.StackStatus) bool {
-	return slices.ContainsFunc(status.Services, func(s api.ServiceStatus) bool {
-		return len(g.Services) == 0 || !isAdded(s.Name) || slices.Contains(g.Services, s.Name)
-	})
 }

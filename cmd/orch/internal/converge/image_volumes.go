@@ -22,7 +22,7 @@ func warnImageVolumes(cmd *cobra.Command, c *cli.Daemon, g Goal, services []api.
 	}
 	req := &api.TasksRequest{Stack: g.Stack}
 	if g.Stack == "" && len(g.Services) == 1 {
-		req.Service = g.Services[0]
+		req.Service = g.names()[0]
 	}
 	list, err := cli.Call(cmd, c, api.CallTasks, req)
 	if err != nil {

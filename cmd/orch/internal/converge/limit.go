@@ -79,9 +79,8 @@ func (l *timeLimit) allowGrace(ctx context.Context, client *rpc.Client, g Goal) 
 // period. It uses only the leader's clock.
 func (g Goal) stopTime(tasks []api.TaskEntry) (total time.Duration) {
 	tasks = slices.DeleteFunc(slices.Clone(tasks), func(t api.TaskEntry) bool {
-		isOwn := len(g.Services) == 0 || slices.Contains(g.Services, t.ServiceName)
 		endedBefore := t.Status.State.Terminal() && t.Meta.Modified < g.Index
-		return !isOwn || endedBefore || t.DrainingSince.IsZero()
+		return !g.has(t.ServiceName) || endedBefore || t.DrainingSince.IsZero()
 	})
 	slices.SortFunc(tasks, func(a, b api.TaskEntry) int { return a.DrainingSince.Compare(b.DrainingSince) })
 	var counted time.Time // the end of the time that total has

@@ -25,7 +25,7 @@ func TestStopTime(t *testing.T) {
 		task("web", 9, minute(30), time.Time{}),  // may take 10
 		task("web", 9, time.Time{}, time.Time{}), // serves
 	}
-	if got := (Goal{Services: []string{"web"}, Index: 7}).stopTime(tasks); got != 14*time.Minute {
+	if got := GoalOf(7, api.AimChanged, "web").stopTime(tasks); got != 14*time.Minute {
 		t.Errorf("the limit grows by %v", got)
 	}
 }

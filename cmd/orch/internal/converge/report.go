@@ -50,7 +50,7 @@ func (w *stackWatch) askCluster(cmd *cobra.Command, c *cli.Daemon) (*overview.Cl
 	req := &api.ServicesRequest{Stack: w.Stack, Problems: true}
 	hasCompleted := slices.ContainsFunc(w.last.Services, func(s api.ServiceStatus) bool { return s.Completed > 0 })
 	if w.Stack == "" && !hasCompleted { // otherwise the verdict needs the services that wait for it
-		req.Services = w.Services
+		req.Services = w.names()
 	}
 	cluster := &overview.Cluster{}
 	services, err := cli.Call(cmd, c, api.CallServices, req)
@@ -90,11 +90,17 @@ func (w *stackWatch) doubtsIn(cluster *overview.Cluster) doubts {
 	}
 	for i := range cluster.Services {
 		s := &cluster.Services[i]
-		isOwn := len(w.Services) == 0 || slices.Contains(w.Services, s.Spec.Name)
-		if v := overview.Judge(s, cluster); isOwn && v.HasProblem() && s.Spec.Task.Attended == nil {
+		if v := overview.Judge(s, cluster); w.has(s.Spec.Name) && v.HasProblem() && s.Spec.Task.Attended == nil {
 			d.services[s.Spec.Name] = v
 			advice := cmp.Or(v.Do, overview.Investigate(s.Spec.Name))
 			d.warnings = append(d.warnings, fmt.Sprintf("service %s has a problem (%s): %s; %s", s.Spec.Name, overview.Replicas(s.Status), v.Why, advice))
+		}
+	}
+	for _, part := range w.last.Outcome.Troubled {
+		if _, isNamed := d.services[part.Service]; !isNamed {
+			d.services[part.Service] = overview.Verdict{Standing: overview.Impaired}
+			d.warnings = append(d.warnings, fmt.Sprintf("service %s has a problem (%s): %s; %s",
+				part.Service, overview.Replicas(*statusOf(w.last, part.Service)), overview.OneLine(part.Why), overview.Investigate(part.Service)))
 		}
 	}
 	slices.Sort(d.nodes)
@@ -105,7 +111,7 @@ func (w *stackWatch) doubtsIn(cluster *overview.Cluster) doubts {
 // outcome describes services that have reached their goal.
 func outcome(services []api.ServiceStatus) string {
 	for _, s := range services {
-		if added := isAdded(s.Name) && len(services) > 1; s.Desired > 0 && !added {
+		if added := api.IsAdded(s.Name) && len(services) > 1; s.Desired > 0 && !added {
 			return "everything runs"
 		}
 	}
@@ -126,7 +132,7 @@ func (d doubts) reach() string {
 
 // printPublished prints where a running service answers.
 func printPublished(out io.Writer, s *api.ServiceStatus, d doubts) {
-	if isAdded(s.Name) {
+	if api.IsAdded(s.Name) {
 		fmt.Fprintln(out, "host names, with their certificates: see `orch http ls`")
 		return
 	}

@@ -242,11 +242,7 @@ func (m *migration) deploy(r *record) error {
 			return err
 		}
 		cli.PrintWarnings(m.cmd, res.Warnings)
-		goal := converge.Goal{Stack: stack.Name, Index: res.Index, Changed: map[string]bool{}}
-		for _, s := range res.Services {
-			goal.Services, goal.Changed[s.Name] = append(goal.Services, s.Name), true
-		}
-		goals = append(goals, goal)
+		goals = append(goals, converge.GoalOfDeploy(stack.Name, res))
 	}
 	wait := converge.Flags{Timeout: m.timeout}
 	for _, goal := range goals {

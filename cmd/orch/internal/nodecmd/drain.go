@@ -320,7 +320,7 @@ func awaitAddresses(cmd *cobra.Command, c *cli.Daemon) error {
 // a while, the line says how to find the reason.
 func drainProgress(node string, left []string, waited time.Duration) string {
 	line := fmt.Sprintf("%s: %s left, %s", node, overview.Counted(len(left), "task"), humanize.OneLine(strings.Join(left, ", "), 60))
-	if waited > converge.UnplaceablePatience {
+	if waited > api.NoNodePatience {
 		line += fmt.Sprintf(" (see `orch why %s`)", left[0])
 	}
 	return line

@@ -77,11 +77,7 @@ func newScaleCommand(c *cli.Daemon) *cobra.Command {
 				return err
 			}
 			cli.PrintWarnings(cmd, res.Warnings)
-			g := converge.Goal{Services: res.Services, Index: res.Index, Beside: make(map[string]bool)}
-			for _, name := range res.Services {
-				g.Beside[name] = true
-			}
-			return w.Await(cmd, c, g)
+			return w.Await(cmd, c, converge.GoalOf(res.Index, api.AimScaled, res.Services...))
 		},
 	}
 	w.Define(cmd, 5*time.Minute)

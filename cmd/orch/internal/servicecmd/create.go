@@ -45,7 +45,7 @@ Without a --rollback- flag, rollbacks use the settings of updates.`,
 			}
 			cli.PrintWarnings(cmd, res.Warnings)
 			fmt.Fprintln(cmd.OutOrStdout(), res.ID)
-			return create.wait.Await(cmd, c, converge.Goal{Services: []string{res.Service}, Index: res.Index, Changed: map[string]bool{res.Service: true}})
+			return create.wait.Await(cmd, c, converge.GoalOf(res.Index, api.AimChanged, res.Service))
 		},
 	}
 	f := cmd.Flags()

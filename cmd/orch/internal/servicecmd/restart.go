@@ -43,16 +43,15 @@ func Restart(cmd *cobra.Command, c *cli.Daemon, w *converge.Flags, req *api.Rest
 		return err
 	}
 	cli.PrintWarnings(cmd, res.Warnings)
-	g := converge.Goal{Index: res.Index, Updated: make(map[string]bool), Changed: make(map[string]bool), Beside: make(map[string]bool)}
+	g := converge.GoalOf(res.Index, api.AimChanged)
 	for _, s := range res.Services {
 		what := s.Name
+		g.Services[s.Name] = api.AimChanged
 		if len(s.Tasks) > 0 {
 			what = strings.Join(s.Tasks, ", ")
+			g.Services[s.Name] = api.AimScaled
 		}
 		fmt.Fprintln(cmd.OutOrStdout(), what+": restarting")
-		g.Services = append(g.Services, s.Name)
-		g.Updated[s.Name], g.Changed[s.Name] = len(s.Tasks) == 0, len(s.Tasks) == 0
-		g.Beside[s.Name] = len(s.Tasks) > 0
 	}
 	if err := w.Await(cmd, c, g); err != nil || w.Detach {
 		return err

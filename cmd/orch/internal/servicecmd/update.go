@@ -3,7 +3,6 @@ package servicecmd
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"time"
@@ -53,7 +52,9 @@ reverts.`,
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "%s: %s\n", res.Service, plans.WithNote(res.Action, res.Note))
 			g := goalOf(res.Service, res.Action, res.Index)
-			g.Beside = map[string]bool{res.Service: onlyScales(cmd)}
+			if onlyScales(cmd) {
+				g.Services[res.Service] = api.AimScaled
+			}
 			return u.wait.Await(cmd, c, g)
 		},
 	}
@@ -165,6 +166,9 @@ func onlyScales(cmd *cobra.Command) bool {
 
 // goalOf returns the goal of a command that has changed one service.
 func goalOf(service, action string, index api.Index) converge.Goal {
-	updated := map[string]bool{service: api.Action(action) == api.ActionUpdated}
-	return converge.Goal{Services: []string{service}, Index: index, Updated: maps.Clone(updated), Changed: updated}
+	if api.Action(action) == api.ActionUpdated {
+		return converge.GoalOf(index, api.AimChanged, service)
+	}
+	return converge.GoalOf(index, api.AimRuns, service)
+
 }

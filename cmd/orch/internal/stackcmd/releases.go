@@ -78,6 +78,9 @@ func releaseNote(r *api.Release) string {
 	if r.Why != "" {
 		notes = append(notes, r.Why)
 	}
+	if r.NotReturned != "" {
+		notes = append(notes, r.NotReturned)
+	}
 	return strings.Join(notes, "; ")
 }
 

@@ -181,7 +181,7 @@ func (f *transferFlags) finish(cmd *cobra.Command, c *cli.Daemon, services []str
 	if len(services) == 0 {
 		return nil
 	}
-	return f.wait.Await(cmd, c, converge.Goal{Services: services, Repaired: true})
+	return f.wait.Await(cmd, c, converge.GoalOf(0, api.AimRepaired, services...))
 }
 
 func newCancelCommand(c *cli.Daemon) *cobra.Command {

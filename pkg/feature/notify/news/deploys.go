@@ -2,12 +2,12 @@ package news
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/progress"
 )
 
 // Deploy identifies a service's deploy and the state of its update. It has none of the update's times, because the
@@ -32,48 +32,52 @@ func deployOf(s *api.Service) Deploy {
 	return Deploy{Version: max(s.SpecVersion, s.Update.Undoes), State: s.Update.State}
 }
 
-// Overtaken returns the services of the stacks to which a change gives a further deploy, as they were before it.
-func Overtaken(before, after *api.Snapshot) (services []api.ServiceEntry) {
-	replaced := func(s *api.Service) bool {
-		next := after.Services[s.ID]
-		return next != nil && deployOf(next).Version != deployOf(s).Version
-	}
-	stacks := make(map[string]bool)
-	for _, s := range before.Services {
-		stacks[s.Stack] = stacks[s.Stack] || replaced(s)
-	}
-	for _, s := range before.Services {
-		if !replaced(s) && (s.Stack == "" || !stacks[s.Stack]) {
-			continue
-		}
-		if replaced(s) && s.Update.IsRollback() && s.Update.Running() { // the deploy is undone, however far the tasks have got
-			s = s.WithUpdate(api.RollbackComplete, s.Update.Message, s.Update.Since)
-		}
-		services = append(services, api.ServiceEntry{Service: *s, Status: statusIn(before, s)})
-	}
-	slices.SortFunc(services, func(a, b api.ServiceEntry) int { return cmp.Compare(a.Spec.Name, b.Spec.Name) })
-	return services
+// Moment is the cluster at one time.
+type Moment struct {
+	View *progress.View
+	// Judge is the leader's verdict on a change. See feature.Feature.
+	Judge func(*progress.View, progress.Change) progress.Report
 }
 
-// statusIn estimates a service's status in a past state, which the procedures cannot show.
-func statusIn(snap *api.Snapshot, s *api.Service) api.ServiceStatus {
-	ready := 0
-	for _, t := range snap.Tasks {
-		if t.ServiceID == s.ID && t.SpecVersion == s.SpecVersion && (t.Endpoint.State == api.EndpointReady || s.Spec.Mode.Job() && t.Status.State == api.TaskComplete) {
-			ready++
+// Overtaken returns the stacks to which a change gives a further deploy, and such services outside of stacks. Their
+// last deploy may have ended between two looks.
+func Overtaken(before, after *api.Snapshot) map[Subject]bool {
+	subjects := make(map[Subject]bool)
+	for _, s := range before.Services {
+		if next := after.Services[s.ID]; next != nil && deployOf(next).Version != deployOf(s).Version {
+			subjects[subjectOf(s)] = true
 		}
 	}
-	wanted := s.Spec.Replicas
-	if s.Spec.Mode.Global() {
-		wanted = max(1, ready)
+	return subjects
+}
+
+// Past is the last moment of deploys that were overtaken.
+type Past struct {
+	Moment
+	Subjects map[Subject]bool
+}
+
+// Subject is what one message about a deploy is about: a stack, or a service outside of stacks.
+type Subject struct{ stack, service string }
+
+func subjectOf(s *api.Service) Subject {
+	if s.Stack != "" {
+		return Subject{stack: s.Stack}
 	}
-	return api.ServiceStatus{Running: ready, Desired: wanted, Converged: ready >= wanted || s.Spec.Job != nil}
+	return Subject{service: s.Spec.Name}
+}
+
+func (s Subject) String() string {
+	if s.stack != "" {
+		return "stack " + s.stack
+	}
+	return "service " + s.service
 }
 
 // Start returns what a new target knows. It hears of present problems, but not of past deploys.
-func Start(services []*api.Service) Told {
-	told := Told{Deploys: make(map[api.ServiceID]Deploy)}
-	for _, s := range services {
+func Start(snap *api.Snapshot) Told {
+	told := Told{Deploys: make(map[api.ServiceID]Deploy), Returns: snap.Returns()}
+	for _, s := range snap.Services {
 		deploy := deployOf(s)
 		if s.Update.Running() {
 			deploy.State = "" // its outcome is news
@@ -83,122 +87,111 @@ func Start(services []*api.Service) Told {
 	return told
 }
 
-// clustersOwn reports whether the cluster starts a service by itself, such as the loader of a dump. Its failures
-// are problems, not failed deploys.
-func clustersOwn(s *api.Service) bool {
-	return s.Editable() != nil || strings.HasPrefix(s.Spec.Name, api.ScratchPrefix)
+// isNoDeploy reports whether the cluster starts a service by itself, such as the loader of a dump: its failures are
+// problems. The task of `orch run` is no deploy either.
+func isNoDeploy(s *api.Service) bool {
+	return s.Editable() != nil || strings.HasPrefix(s.Spec.Name, api.ScratchPrefix) || s.Spec.Task.Attended != nil
 }
 
-// outcome is how the deploy of one service has ended.
-type outcome struct {
-	service *api.ServiceEntry
-	event   Event // empty: it has not ended
-	item    Item
+// untold is a deploy of which the target has not heard.
+type untold struct {
+	Subject
+	services []*api.Service // by name
+	returned api.Index      // of the leader's return from an atomic release; 0: none
+	isPast   bool
 }
 
-// planDeploys finds the services whose deploy differs from the known one, and plans each stack.
-func (p *planner) planDeploys(services []api.ServiceEntry, known map[api.ServiceID]Deploy, overtaken bool) {
-	stacks := make(map[string][]outcome)
-	for i := range services {
-		s := &services[i]
-		was, isKnown := known[s.ID]
-		if isKnown {
-			p.told.Deploys[s.ID] = was
+// planDeploys plans a message for each deploy that has ended. past is nil for the present.
+func (p *planner) planDeploys(m Moment, past map[Subject]bool) {
+	deploys := make(map[string]*untold)
+	deployOn := func(subject Subject) *untold {
+		if deploys[subject.String()] == nil {
+			deploys[subject.String()] = &untold{Subject: subject, isPast: past != nil}
 		}
-		now := deployOf(&s.Service)
-		if clustersOwn(&s.Service) || isKnown && was == now || overtaken && was.Version > now.Version {
-			continue
-		}
-		o := p.outcomeOf(s)
-		if o.event == DeploySucceeded && was == (Deploy{Version: now.Version, State: api.UpdateRunning}) {
-			p.told.Deploys[s.ID] = now // its stack's deploy was reported as failed meanwhile
-			continue
-		}
-		exists := func(present api.ServiceEntry) bool { return present.ID == s.ID }
-		if o.event == DeploySucceeded && overtaken && !isKnown && !slices.ContainsFunc(p.Services, exists) {
-			continue // an earlier look has seen its removal, and has forgotten that its deploy is old
-		}
-		name := "service " + s.Spec.Name
-		if s.Stack != "" {
-			name = "stack " + s.Stack
-		}
-		stacks[name] = append(stacks[name], o)
+		return deploys[subject.String()]
 	}
-	for _, name := range api.SortedKeys(stacks) {
-		p.planStack(name, stacks[name], overtaken)
+	for _, s := range find.Services(m.View.Snap, "") {
+		if (past == nil || past[subjectOf(s)]) && p.isUntold(s, past != nil) {
+			d := deployOn(subjectOf(s))
+			d.services = append(d.services, s)
+		}
+	}
+	for stack, index := range m.View.Snap.Returns() {
+		if subject := (Subject{stack: stack}); index > p.told.Returns[stack] && (past == nil || past[subject]) {
+			deployOn(subject).returned = index
+		}
+	}
+	for _, d := range api.Sorted(deploys) {
+		p.planDeploy(m, d)
 	}
 }
 
-func (p *planner) outcomeOf(s *api.ServiceEntry) outcome {
-	name, update := s.Spec.Name, s.Update
-	ended := func(event Event, code api.ProblemCode, state, why, do string) outcome {
-		item := newItem(api.KindService, name, state, why, do)
-		item.Code = code
-		return outcome{s, event, item}
-	}
-	problem := slices.IndexFunc(p.Problems, func(o overview.Problem) bool { return o.Kind == api.KindService && o.Name == name })
+// isUntold reports whether a service has a deploy of which the target has not heard.
+func (p *planner) isUntold(s *api.Service, isPast bool) bool {
+	was, isKnown := p.told.Deploys[s.ID]
+	now := deployOf(s)
 	switch {
-	case update.Running():
-	case update.Paused():
-		return ended(DeployPaused, api.ProblemUpdatePaused, string(update.State), update.Message, overview.Unpause(s))
-	case update.IsRollback() && (update.Reason() == api.ReasonRequested || update.Reason() == api.ReasonToRelease):
-		return ended(DeployRolledBack, api.ProblemCode(update.Reason()), string(update.State), update.Message, "")
-	case update.IsRollback():
-		return ended(DeployRolledBack, api.ProblemTasksFailing, string(update.State), update.Message, fmt.Sprintf("`orch service ps %s` and `orch service logs %[1]s` show what failed; fix it and deploy again", name))
-	case problem >= 0 && p.Problems[problem].Code == api.ProblemServerExited:
-		return outcome{s, DeployFailed, itemOf(p.Problems[problem])}
-	case s.Status.Converged && update != nil && update.Message != "":
-		return ended(DeploySucceeded, "", overview.Replicas(s.Status), "despite failures: "+update.Message, "")
-	case s.Status.Converged && s.Status.MonitorLeft <= 0:
-		return ended(DeploySucceeded, "", overview.Replicas(s.Status), s.Spec.Task.Image, "")
-	case !s.Status.Converged && problem >= 0 && p.Problems[problem].Code != api.ProblemTasksWaiting:
-		return outcome{s, DeployFailed, itemOf(p.Problems[problem])}
+	case isNoDeploy(s), isKnown && was == now, isPast && was.Version > now.Version:
+		return false
+	case was == Deploy{Version: now.Version, State: api.UpdateRunning} && now.State == api.UpdateCompleted:
+		p.told.Deploys[s.ID] = now // its stack's deploy was reported as failed meanwhile
+		return false
 	}
-	return outcome{service: s}
+	return true
 }
 
-// deployWords has the outcomes of a deploy, the most urgent first.
-var deployWords = []struct {
-	event Event
-	words string
-}{{DeployPaused, "is paused"}, {DeployFailed, "failed"}, {DeployRolledBack, "was rolled back"}, {DeploySucceeded, "succeeded"}}
+// change returns the deploy as the leader judges it.
+func (d *untold) change() progress.Change {
+	c := progress.Change{Stack: d.stack, Follows: true, Goal: api.Goal{Index: d.returned, Services: make(map[string]api.Aim)}}
+	for _, s := range d.services {
+		c.Services[s.Spec.Name] = api.AimChanged
+		index, at := s.SpecVersion, s.UpdatedAt
+		if s.Update.IsRollback() { // the deploy is the one that it undoes
+			index = cmp.Or(s.Update.Undoes, s.SpecVersion-1)
+		}
+		if s.Update != nil && s.Update.Since.After(at) {
+			at = s.Update.Since
+		}
+		c.Index = min(cmp.Or(c.Index, index), index)
+		if at.After(c.At) {
+			c.At = at
+		}
+	}
+	return c
+}
 
-// planStack sends one message when the deploys of a stack's services have ended. Tasks that fail get the patience
-// to recover. A bad outcome waits no longer than that for the other services, which may depend on the failed one.
-func (p *planner) planStack(name string, outcomes []outcome, overtaken bool) {
-	has := func(event Event) bool {
-		return slices.ContainsFunc(outcomes, func(o outcome) bool { return o.event == event })
+// planDeploy sends one message when a deploy has ended. A bad outcome waits for the other services, so that the
+// message has them too, but no longer than the patience.
+func (p *planner) planDeploy(m Moment, d *untold) {
+	report := m.Judge(m.View, d.change())
+	event, words := wordsFor(&report.Outcome)
+	isUnderWay := func(part api.OutcomePart) bool { return part.Phase == api.PhaseUnderWay }
+	isBusy := report.Busy || slices.ContainsFunc(report.Parts, isUnderWay)
+	if !d.isPast { // an overtaken deploy has no time left
+		isBad := event != "" && event.Bad()
+		isDue := (isBad || p.before[d.String()].Lasted > 0) && p.observe(d.String(), isBad).Due(p.Settings.After)
+		if isBusy && !isDue {
+			return
+		}
 	}
-	bad := has(DeployPaused) || has(DeployFailed) || has(DeployRolledBack)
-	due := has(DeployPaused) || has(DeployRolledBack) // an overtaken deploy has no time left
-	if !overtaken {
-		due = (bad || p.before[name].Lasted > 0) && p.observe(name, bad).Due(p.Settings.After) // a good deploy needs no timer
-	}
-	if !due && (has("") || has(DeployFailed)) {
+	if event == "" {
 		return
 	}
-	p.timers[name] = Timer{}
-	var event Event
-	var title string
-	var items []Item
-	for _, w := range deployWords {
-		for _, o := range outcomes {
-			if o.event == w.event && o.event.Bad() == bad {
-				event, title, items = cmp.Or(event, w.event), cmp.Or(title, "the deploy of "+name+" "+w.words), append(items, o.item)
-			}
-		}
+	p.timers[d.String()] = Timer{}
+	items := p.badItems(&report)
+	if event == DeploySucceeded {
+		items = p.goodItems(&report, d)
 	}
-	for _, o := range outcomes {
-		p.told.Deploys[o.service.ID] = deployOf(&o.service.Service)
-		for _, problem := range p.Problems {
-			if (o.event == DeployPaused || o.event == DeployFailed) && problem.Kind == api.KindService && problem.Name == o.service.Spec.Name {
-				p.report(problem)
-			}
-		}
+	for _, s := range d.services {
+		p.told.Deploys[s.ID] = deployOf(s)
 	}
-	if bad || p.Settings.Deploys {
-		m := newMessage(event, title, items)
-		m.Stack = outcomes[0].service.Stack
-		p.messages = append(p.messages, m)
+	if d.returned != 0 {
+		p.told.Returns[d.stack] = d.returned
+	}
+	if len(items) > 0 && (event.Bad() || p.Settings.Deploys) {
+		message := newMessage(event, "the deploy of "+d.String()+" "+words, items)
+		message.Stack = d.stack
+		message.Note = line(report.Note, maxWhy)
+		p.messages = append(p.messages, message)
 	}
 }

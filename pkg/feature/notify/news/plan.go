@@ -15,8 +15,8 @@ type Input struct {
 	Settings  api.NotifySettings
 	Problems  []overview.Problem // what `orch top` calls broken
 	Planned   []overview.Problem // follow from a reboot: they are neither broken nor mended
-	Services  []api.ServiceEntry
-	Overtaken [][]api.ServiceEntry // since the last look, the oldest first; see the function
+	Present   Moment
+	Overtaken []Past // since the last look, the oldest first
 	Now       time.Time
 }
 
@@ -29,6 +29,8 @@ type Told struct {
 	Problems map[string]Reported `json:"problems,omitempty"`
 	// Deploys has each service's last deploy that needs no further message.
 	Deploys map[api.ServiceID]Deploy `json:"deploys,omitempty"`
+	// Returns has each stack's last automatic return that needs no further message; see api.Snapshot.Returns.
+	Returns map[string]api.Index `json:"returns,omitempty"`
 }
 
 // Watch has the timers of the patience. A new leader continues them from a Saved.
@@ -68,7 +70,7 @@ func (t Timer) Due(patience time.Duration) bool { return t.Holds && t.Lasted >= 
 // does not change its arguments.
 func Plan(in Input, told Told, watch Watch) ([]Message, Told, Watch) {
 	p := &planner{Input: in, before: watch.timers, timers: map[string]Timer{}}
-	p.told = Told{Problems: map[string]Reported{}, Deploys: map[api.ServiceID]Deploy{}}
+	p.told = Told{Problems: map[string]Reported{}, Deploys: map[api.ServiceID]Deploy{}, Returns: map[string]api.Index{}}
 	maps.Copy(p.told.Problems, told.Problems)
 	if !watch.last.IsZero() {
 		p.elapsed = max(in.Now.Sub(watch.last), 0)
@@ -78,12 +80,12 @@ func Plan(in Input, told Told, watch Watch) ([]Message, Told, Watch) {
 	p.Problems = slices.DeleteFunc(slices.Clone(in.Problems), func(o overview.Problem) bool { return o.Kind == api.KindNotify && o.Name == in.Target })
 
 	maps.Copy(p.told.Deploys, told.Deploys)
-	for _, services := range in.Overtaken {
-		p.planDeploys(services, p.told.Deploys, true)
+	maps.Copy(p.told.Returns, told.Returns)
+	for _, past := range in.Overtaken {
+		p.planDeploys(past.Moment, past.Subjects)
 	}
-	known := p.told.Deploys
-	p.told.Deploys = map[api.ServiceID]Deploy{} // forgets removed services
-	p.planDeploys(in.Services, known, false)    // before the problems, because a failed deploy's message covers the problems of its services
+	p.planDeploys(in.Present, nil) // before the problems, because a failed deploy's message covers the problems of its services
+	p.forgetRemoved()
 	p.planBroken()
 	p.planMended()
 	for key, t := range p.before {
@@ -107,4 +109,12 @@ type planner struct {
 func (p *planner) observe(key string, holds bool) Timer {
 	p.timers[key] = p.before[key].Next(holds, p.elapsed, p.Settings.After)
 	return p.timers[key]
+}
+
+// forgetRemoved drops the deploys of removed services, and the returns that have left the history.
+func (p *planner) forgetRemoved() {
+	snap := p.Present.View.Snap
+	returns := snap.Returns()
+	maps.DeleteFunc(p.told.Deploys, func(id api.ServiceID, _ Deploy) bool { return snap.Services[id] == nil })
+	maps.DeleteFunc(p.told.Returns, func(stack string, _ api.Index) bool { return returns[stack] == 0 })
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/progress"
 )
 
 var t0 = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
@@ -21,7 +22,7 @@ type leader struct {
 	t         *testing.T
 	settings  api.NotifySettings
 	services  []api.ServiceEntry
-	overtaken [][]api.ServiceEntry
+	overtaken []Past
 	planned   []overview.Problem
 	told      Told
 	watch     Watch
@@ -38,7 +39,7 @@ func newLeader(t *testing.T) *leader {
 
 func (l *leader) see(seconds int, problems ...overview.Problem) {
 	for range seconds {
-		in := Input{Target: "team", Settings: l.settings, Problems: problems, Planned: l.planned, Services: l.services, Overtaken: l.overtaken, Now: t0.Add(time.Duration(l.second) * time.Second)}
+		in := Input{Target: "team", Settings: l.settings, Problems: problems, Planned: l.planned, Present: l.moment(l.services), Overtaken: l.overtaken, Now: l.now()}
 		l.overtaken = nil
 		before, _ := json.Marshal(l.told)
 		messages, told, watch := Plan(in, l.told, l.watch)
@@ -289,20 +290,50 @@ func (l *leader) has(services ...api.ServiceEntry) *leader {
 	return l
 }
 
-// passes lets the cluster go through a state without a look. Converged services have their task.
-func (l *leader) passes(services ...api.ServiceEntry) *leader {
-	state := func(services []api.ServiceEntry) *api.Snapshot {
-		snap := &api.Snapshot{Services: map[api.ServiceID]*api.Service{}, Tasks: map[api.TaskID]*api.Task{}}
-		for _, s := range services {
-			s.Spec.Replicas = 1
-			snap.Services[s.ID] = &s.Service
-			if s.Status.Converged {
-				snap.Tasks[api.TaskID(s.ID)] = &api.Task{ServiceID: s.ID, SpecVersion: s.SpecVersion, Endpoint: api.Endpoint{State: api.EndpointReady}}
+// crashing returns a service whose tasks have failed three times.
+func crashing(name string) api.ServiceEntry {
+	s := service(name, 1, "", false)
+	s.Status.Failures = 3
+	return s
+}
+
+func (l *leader) now() time.Time { return t0.Add(time.Duration(l.second) * time.Second) }
+
+// stateOf returns a state with the tasks that the services' statuses ask for.
+func stateOf(services ...api.ServiceEntry) *api.Snapshot {
+	snap := &api.Snapshot{Index: 100, Services: map[api.ServiceID]*api.Service{}, Tasks: map[api.TaskID]*api.Task{}}
+	for _, s := range services {
+		s.Spec.Replicas = 1
+		s.Spec.Restart.Condition = api.RestartAny
+		snap.Services[s.ID] = &s.Service
+		add := func(state api.TaskState, desired api.DesiredState) {
+			id := api.TaskID(fmt.Sprint(len(snap.Tasks)))
+			snap.Tasks[id] = &api.Task{
+				ID: id, ServiceID: s.ID, ServiceName: s.Spec.Name, Slot: 1, SpecVersion: s.SpecVersion, Desired: desired,
+				Status: api.TaskStatus{State: state}, Endpoint: api.Endpoint{State: api.EndpointReady},
 			}
 		}
-		return snap
+		for range s.Status.Failures {
+			add(api.TaskFailed, api.DesiredRemove)
+		}
+		switch {
+		case s.Status.Converged && s.Spec.Mode.Job():
+			add(api.TaskComplete, api.DesiredRemove)
+		case s.Status.Converged:
+			add(api.TaskRunning, api.DesiredRun)
+		}
 	}
-	l.overtaken = append(l.overtaken, Overtaken(state(l.services), state(services)))
+	return snap
+}
+
+func (l *leader) moment(services []api.ServiceEntry) Moment {
+	snap := stateOf(services...)
+	return Moment{View: progress.NewView(snap, snap.Index, l.now()), Judge: progress.Of}
+}
+
+// passes lets the cluster go through a state without a look.
+func (l *leader) passes(services ...api.ServiceEntry) *leader {
+	l.overtaken = append(l.overtaken, Past{Moment: l.moment(l.services), Subjects: Overtaken(stateOf(l.services...), stateOf(services...))})
 	return l.has(services...)
 }
 
@@ -381,9 +412,14 @@ func TestDeploys(t *testing.T) {
 			l.want("50 deploy-rolled-back web")
 		},
 		"a failed first deploy is not also a problem": func(l *leader) {
-			l.has(service("db", 1, "", false), service("web", 1, "", false)).see(100, failing("db"))
+			l.has(crashing("db"), service("web", 1, "", false)).see(100, failing("db"))
 			l.has(service("db", 1, "", true), service("web", 1, "", true)).see(100)
 			l.want("30 deploy-failed db", "130 mended db")
+		},
+		"a deploy that has failed for its command is told at once, and its recovery too": func(l *leader) {
+			l.has(crashing("web")).see(5)
+			l.has(service("web", 1, "", true)).see(50)
+			l.want("0 deploy-failed web", "30 mended web")
 		},
 		"tasks that only wait have not failed": func(l *leader) {
 			waits := failing("db")
@@ -412,14 +448,14 @@ func TestDeploys(t *testing.T) {
 		},
 		"a new target does not hear of the deploy that a running one has overtaken": func(l *leader) {
 			past, now := service("web", 2, completed, true), service("web", 3, running, false)
-			l.told, l.overtaken = Start([]*api.Service{&now.Service}), [][]api.ServiceEntry{{past}}
-			l.has(now).see(5)
+			l.told = Start(stateOf(now))
+			l.has(past).passes(now).see(5)
 			l.has(service("web", 3, completed, true)).see(5)
 			l.want("5 deploy-succeeded web")
 		},
 		"a new target hears of running deploys, not of past ones": func(l *leader) {
 			old, now := service("old", 2, back, true), service("web", 3, running, false)
-			l.told = Start([]*api.Service{&old.Service, &now.Service})
+			l.told = Start(stateOf(old, now))
 			l.has(old, now).see(5)
 			l.has(old, service("web", 3, completed, true)).see(5)
 			l.want("5 deploy-succeeded web")

@@ -22,6 +22,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/feature/notify/news"
 	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/progress"
 )
 
 const (
@@ -36,7 +37,8 @@ func hostile() *news.Message {
 	for i := range 40 {
 		problems = append(problems, overview.Problem{Kind: api.KindService, Name: fmt.Sprint(i, markup), State: "0/1", Why: strings.Repeat(markup, 9), Do: advice})
 	}
-	messages, _, _ := news.Plan(news.Input{Problems: problems}, news.Told{}, news.Watch{})
+	present := news.Moment{View: progress.NewView(new(api.Snapshot), 0, time.Time{})}
+	messages, _, _ := news.Plan(news.Input{Problems: problems, Present: present}, news.Told{}, news.Watch{})
 	messages[0].ID, messages[0].Time = "id1", time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	return &messages[0]
 }

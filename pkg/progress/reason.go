@@ -1,4 +1,4 @@
-package services
+package progress
 
 import (
 	"cmp"
@@ -25,18 +25,20 @@ func staysOnPausedNode(svc *api.Service, t *api.Task, n *api.Node) bool {
 
 // explain adds the reason why a service has not converged: the problem of the newest task
 // in a slot that is not current: up to date, or completed.
-func explain(status *api.ServiceStatus, snap *api.Snapshot, svc *api.Service, tasks []*api.Task, current map[api.SlotKey]bool) {
+func (v *View) explain(status *facts, svc *api.Service, current map[api.SlotKey]bool) {
+	snap := v.Snap
+	tasks := v.Tasks(svc)
 	var newest *api.Task
 	for _, t := range tasks {
 		if orchestrator.Kept(t) && newest == nil {
 			status.Reason, status.Unplaceable = snap.TaskName(t)+" "+t.Reason, true
-			status.Kept = status.Kept || t.Meta.Modified >= svc.Meta.Modified // else the leader may not have seen the change yet
+			status.isKept = status.isKept || t.Meta.Modified >= svc.Meta.Modified // else the leader may not have seen the change yet
 		}
 		if n := snap.Nodes[t.NodeID]; newest == nil && staysOnPausedNode(svc, t, n) {
 			status.Reason = snap.TaskName(t) + " keeps its old version, because its node is paused: run `orch node activate " + n.Hostname + "`"
-			status.Kept = true
+			status.isKept = true
 		}
-		if why := awaitsNetwork(snap, t); why != "" && newest == nil {
+		if why := AwaitsNetwork(snap, t); why != "" && newest == nil {
 			status.Reason, status.Unplaceable = snap.TaskName(t)+": "+why, true
 		}
 		if t.SpecVersion != svc.SpecVersion && scheduler.Unplaceable(t) && newest == nil { // while an update is on hold
@@ -55,7 +57,7 @@ func explain(status *api.ServiceStatus, snap *api.Snapshot, svc *api.Service, ta
 		}
 		if why != "" {
 			status.Failures++
-			status.LastFailure = max(status.LastFailure, t.Meta.Created)
+			status.failed = append(status.failed, t.CreatedAt)
 		}
 		why = cmp.Or(holdUp(t), why)
 		if onLostNode(snap, t) {
@@ -73,7 +75,7 @@ func explain(status *api.ServiceStatus, snap *api.Snapshot, svc *api.Service, ta
 	}
 	outdated := func(t *api.Task) bool { return t.SpecVersion < svc.SpecVersion && !t.Status.State.Terminal() }
 	if status.Reason == "" && slices.ContainsFunc(tasks, outdated) { // the update waits for a dependency
-		status.Reason = scheduler.Waits(snap, svc)
+		status.Reason = v.waits(svc)
 	}
 }
 
@@ -118,39 +120,18 @@ func stopping(snap *api.Snapshot, tasks []*api.Task, now time.Time) string {
 	return ""
 }
 
-// noteBlockers sets BlockedBy and AwaitsMigration. The statuses are those of the services, in the same order.
-func noteBlockers(services []*api.Service, all []api.ServiceStatus) {
-	at := make(map[string]int, len(services))
-	for i, svc := range services {
-		at[svc.Spec.Name] = i
+// AwaitsNetwork says that a task can neither start nor be replaced, because its node cannot apply its network plan.
+// It returns "" for all other tasks.
+func AwaitsNetwork(snap *api.Snapshot, t *api.Task) string {
+	n, svc := snap.Nodes[t.NodeID], snap.Services[t.ServiceID]
+	if n == nil || svc == nil || n.State != api.NodeReady || !n.CannotConnect(&svc.Spec.Task) {
+		return ""
 	}
-	isDown := func(name string) bool {
-		i, exists := at[name]
-		return !exists || overview.Judge(&api.ServiceEntry{Service: *services[i], Status: all[i]}, &overview.Cluster{}).Standing == overview.Broken
+	starts := t.Desired == api.DesiredRun && t.Status.State.Before(api.TaskStarting) && t.Status.State != api.TaskPending
+	skipped := t.Desired == api.DesiredRun && svc.Spec.Mode.Global() && !svc.Update.Running()
+	stays := t.Status.State == api.TaskRunning && t.SpecVersion < svc.SpecVersion && (skipped || t.Desired == api.DesiredDrain)
+	if !starts && !stays {
+		return ""
 	}
-	var blockers func(i, depth int) (down []string, awaitsMigration bool)
-	blockers = func(i, depth int) (down []string, awaitsMigration bool) {
-		svc := services[i]
-		if api.ReasonOf(all[i].Reason) != api.ReasonWaiting || svc.Update.IsRollback() || !svc.StartsOnce() || depth > maxMigrationChain {
-			return nil, false
-		}
-		for _, d := range svc.Spec.DependsOn {
-			j, exists := at[d.Service]
-			switch {
-			case d.Condition != api.DependencyCompleted && !svc.NoDeps && isDown(d.Service):
-				down = append(down, d.Service)
-			case d.Condition == api.DependencyCompleted && exists && !all[j].Converged:
-				indirect, _ := blockers(j, depth+1)
-				down, awaitsMigration = append(down, indirect...), true
-			}
-		}
-		slices.Sort(down)
-		return slices.Compact(down), awaitsMigration && len(down) > 0
-	}
-	for i := range services {
-		all[i].BlockedBy, all[i].AwaitsMigration = blockers(i, 0)
-	}
+	return "its node " + n.Hostname + " cannot apply its network plan (" + overview.OneLine(n.Info.NetworkError) + "): `orch why " + n.Hostname + "` says what to do"
 }
-
-// maxMigrationChain is how many migrations in a row noteBlockers follows.
-const maxMigrationChain = 4

@@ -1,4 +1,4 @@
-package services
+package progress
 
 import (
 	"fmt"
@@ -12,7 +12,7 @@ func jobStatus(snap *api.Snapshot, job *api.Service) api.ServiceStatus {
 	owed, failed := snap.Owed(job)
 	status := api.ServiceStatus{
 		Name: job.Spec.Name, Mode: job.Spec.Mode, Image: job.Spec.Task.Image, Ports: job.Ports, SpecVersion: job.SpecVersion,
-		Job: "idle", Converged: !owed, Unrouted: true,
+		Job: "idle", Converged: !owed,
 	}
 	switch run := job.Job.Current(); {
 	case run != nil:
@@ -27,7 +27,9 @@ func jobStatus(snap *api.Snapshot, job *api.Service) api.ServiceStatus {
 			}
 		}
 	case failed != nil:
-		status.Job, status.GaveUp, status.Failures, status.Awaiting = string(failed.State), true, 1, snap.Awaiting(job)
+		status.Job = string(failed.State)
+		status.GaveUp = true
+		status.Failures = 1
 		status.Reason = fmt.Sprintf("run %d: %s", failed.Number, failed.Message)
 	case job.Spec.Replicas == 0:
 		status.Job = "paused"

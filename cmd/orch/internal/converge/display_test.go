@@ -24,7 +24,7 @@ func TestProgressOverwrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	status := &api.StackStatus{Services: manyServices(100)}
-	p := newProgress(tty, time.Now(), nil)
+	p := newDisplay(tty, time.Now(), Goal{})
 	p.show(status)
 	p.show(status)
 	status.Services[0].UpToDate++
@@ -68,7 +68,7 @@ func TestProgressFitsTerminal(t *testing.T) {
 // Without a terminal, each line tells of a change.
 func TestProgressShowsChanges(t *testing.T) {
 	var out bytes.Buffer
-	p := newProgress(&out, time.Now(), map[string]bool{"web": true, "db": false})
+	p := newDisplay(&out, time.Now(), Goal{Goal: api.Goal{Services: map[string]api.Aim{"web": api.AimChanged, "db": api.AimUnchanged}}})
 	for _, step := range []struct {
 		running, upToDate int
 		newLeader         bool

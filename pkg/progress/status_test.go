@@ -1,15 +1,32 @@
-package services
+package progress
 
 import (
 	"fmt"
+	"net/netip"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/find"
 )
+
+var t0 = time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
+
+// state returns a cluster with the service "blog_web", which has two replicas and a port.
+func state(tasks ...*api.Task) *api.Snapshot {
+	ports := []api.Port{{Published: 8080, Target: 80, Protocol: api.TCP}}
+	spec := api.ServiceSpec{Name: "blog_web", Mode: api.ModeReplicated, Replicas: 2, Task: api.TaskSpec{Image: "i:1"}, Ports: ports}
+	snap := &api.Snapshot{
+		Index: 9, Cluster: &api.Cluster{ID: "c", Pool: api.DefaultPool}, Tasks: map[api.TaskID]*api.Task{},
+		Services: map[api.ServiceID]*api.Service{"web": {ID: "web", Stack: "blog", Spec: spec, Ports: ports, SpecVersion: 5}},
+	}
+	for _, t := range tasks {
+		snap.Tasks[t.ID] = t
+	}
+	return snap
+}
 
 func TestStatus(t *testing.T) {
 	running := api.TaskStatus{State: api.TaskRunning}
@@ -121,9 +138,9 @@ func TestStatus(t *testing.T) {
 		{"one failed for good", []*api.Task{up(1), ended(2, api.TaskFailed)}, 7,
 			api.ServiceStatus{Desired: 2, Running: 1, UpToDate: 1, Reason: "blog_web.2: x", Failures: 1, GaveUp: true}, once},
 		{"one has failed as often as it may", failures(time.Second), 7,
-			api.ServiceStatus{Desired: 2, Running: 1, UpToDate: 1, Reason: "blog_web.2: x", Failures: 2, LastFailure: 8, GaveUp: true}, twice},
+			api.ServiceStatus{Desired: 2, Running: 1, UpToDate: 1, Reason: "blog_web.2: x", Failures: 2, GaveUp: true}, twice},
 		{"one fails now and then", failures(time.Hour), 7,
-			api.ServiceStatus{Desired: 2, Running: 1, UpToDate: 1, Reason: "blog_web.2: x", Failures: 2, LastFailure: 8}, twice},
+			api.ServiceStatus{Desired: 2, Running: 1, UpToDate: 1, Reason: "blog_web.2: x", Failures: 2}, twice},
 		{"one ended as often as it may, though it was to run on", []*api.Task{up(1), ended(2, api.TaskComplete), with(ended(2, api.TaskComplete), func(t *api.Task) {
 			t.ID = "later"
 		})}, 7, api.ServiceStatus{Desired: 2, Running: 1, UpToDate: 1, GaveUp: true, Failures: 2, Reason: toRunOn}, func(s *api.ServiceSpec) { s.Restart = api.RestartPolicy{Condition: api.RestartAny, MaxAttempts: 1} }},
@@ -156,8 +173,7 @@ func TestStatus(t *testing.T) {
 			}
 			want := tt.want
 			want.Name, want.Mode, want.Image, want.Ports, want.SpecVersion = "blog_web", snap.Services["web"].Spec.Mode, "i:1", snap.Services["web"].Ports, 5
-			want.Unrouted = true
-			if diff := cmp.Diff([]api.ServiceStatus{want}, statuses(snap, find.Services(snap, "blog"), tt.acked, t0), comparable); diff != "" {
+			if diff := cmp.Diff(want, NewView(snap, tt.acked, t0).Status(snap.Services["web"]), cmpopts.EquateComparable(netip.Addr{})); diff != "" {
 				t.Errorf("(-want +got):\n%s", diff)
 			}
 		})

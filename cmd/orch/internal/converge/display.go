@@ -13,26 +13,33 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// progress shows the state of services: on a terminal as lines that are overwritten, else as a new
+// display shows the state of services: on a terminal as lines that are overwritten, else as a new
 // line for each change.
-type progress struct {
-	out     io.Writer
-	start   time.Time
-	changed map[string]bool              // see goal
-	known   map[string]api.ServiceStatus // by service
-	said    map[string]bool              // the lines about causes so far
-	screen  []string                     // lines on the terminal to overwrite
+type display struct {
+	out   io.Writer
+	start time.Time
+	goal  Goal
+	known map[string]api.ServiceStatus // by service
+	said  map[string]bool              // the lines about causes so far
+	stale map[string]bool              // reasons from before a repair, which are not shown
+	lines []string                     // lines on the terminal to overwrite
 }
 
-func newProgress(out io.Writer, start time.Time, changed map[string]bool) *progress {
-	return &progress{out: out, start: start, changed: changed, known: make(map[string]api.ServiceStatus), said: make(map[string]bool)}
+func newDisplay(out io.Writer, start time.Time, g Goal) *display {
+	return &display{out: out, start: start, goal: g, known: make(map[string]api.ServiceStatus), said: make(map[string]bool), stale: make(map[string]bool)}
 }
 
-func (p *progress) show(status *api.StackStatus) {
+func (p *display) show(status *api.StackStatus) {
 	var all, news []api.ServiceStatus
 	for _, s := range status.Services {
 		before, seen := p.known[s.Name]
-		isSupporting := isAdded(s.Name) && len(status.Services) > 1
+		if !seen && s.Failures > 0 && p.goal.Services[s.Name] == api.AimRepaired {
+			p.stale[s.Reason] = true
+		}
+		if p.stale[s.Reason] {
+			s.Reason = ""
+		}
+		isSupporting := api.IsAdded(s.Name) && len(status.Services) > 1
 		if !seen && isSupporting && settled(s) {
 			continue // the command has not changed it
 		}
@@ -60,7 +67,7 @@ func (p *progress) show(status *api.StackStatus) {
 
 // repeatsCause reports whether a status only says again what an earlier line has said: each retry of a task waits and
 // fails for the same reason.
-func (p *progress) repeatsCause(s, before api.ServiceStatus) bool {
+func (p *display) repeatsCause(s, before api.ServiceStatus) bool {
 	if s.Converged || (s.Reason == "" && before.Failures == 0) {
 		return false
 	}
@@ -72,12 +79,11 @@ func (p *progress) repeatsCause(s, before api.ServiceStatus) bool {
 
 // expected reports whether the first status of a service follows from what the command has printed: a
 // changed service has no task yet, and an unchanged one runs.
-func (p *progress) expected(s api.ServiceStatus) bool {
-	changed, printed := p.changed[s.Name]
-	if changed {
+func (p *display) expected(s api.ServiceStatus) bool {
+	if p.goal.hasChanged(s.Name) {
 		return s.Running == 0 && s.Reason == "" && !s.Converged
 	}
-	return printed && settled(s)
+	return p.goal.Services[s.Name] == api.AimUnchanged && settled(s)
 }
 
 // onlyUnacknowledged reports whether a service counts fewer up-to-date tasks although its tasks run as before.
@@ -88,14 +94,14 @@ func onlyUnacknowledged(before, now api.ServiceStatus) bool {
 }
 
 // draw replaces the previous lines on the terminal, if they differ.
-func (p *progress) draw(lines []string) {
-	if slices.Equal(lines, p.screen) {
+func (p *display) draw(lines []string) {
+	if slices.Equal(lines, p.lines) {
 		return
 	}
-	if len(p.screen) > 0 {
-		fmt.Fprintf(terminal.Unfiltered(p.out), "\x1b[%dA\x1b[J", len(p.screen))
+	if len(p.lines) > 0 {
+		fmt.Fprintf(terminal.Unfiltered(p.out), "\x1b[%dA\x1b[J", len(p.lines))
 	}
-	p.screen = lines
+	p.lines = lines
 	fmt.Fprintln(p.out, strings.Join(lines, "\n"))
 }
 

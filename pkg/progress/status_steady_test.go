@@ -1,4 +1,4 @@
-package services
+package progress
 
 import (
 	"fmt"
@@ -30,14 +30,12 @@ func TestSteadyBesidePausedUpdate(t *testing.T) {
 		"an added replica starts":            {[]*api.Task{task(1, old, api.TaskRunning), task(2, old, api.TaskStarting)}, false},
 		"a new task hangs alone":             {[]*api.Task{task(1, current, api.TaskStarting), task(2, old, api.TaskRunning)}, false},
 	} {
-		snap := state()
+		snap := state(tt.tasks...)
 		svc := snap.Services["web"]
 		svc.Update = &api.UpdateStatus{State: api.UpdatePaused, Message: "failed"}
-		switch got := serviceStatus(snap, svc, tt.tasks, 7, t0).Steady; {
-		case got == nil:
-			t.Errorf("%s: Steady is not set", name)
-		case *got != tt.want:
-			t.Errorf("%s: Steady is %v", name, *got)
+		report := Of(NewView(snap, 7, t0), Change{Goal: api.Goal{Index: 7, Services: map[string]api.Aim{"blog_web": api.AimScaled}}, At: t0})
+		if isDone := report.Phase == api.PhaseDone; isDone != tt.want {
+			t.Errorf("%s: the phase is %s", name, report.Phase)
 		}
 	}
 }
@@ -52,8 +50,10 @@ func TestHeldAtOne(t *testing.T) {
 			ID: "old", ServiceID: "web", Slot: 1, Desired: api.DesiredRun, SpecVersion: svc.SpecVersion - 1,
 			Spec: api.TaskSpec{Singleton: isSingleton}, Status: api.TaskStatus{State: api.TaskRunning},
 		}
-		if got := serviceStatus(snap, svc, []*api.Task{old}, 7, t0).HeldAtOne; got != isSingleton {
-			t.Errorf("singleton: %v, but HeldAtOne is %v", isSingleton, got)
+		snap.Tasks[old.ID] = old
+		report := Of(NewView(snap, 7, t0), Change{Goal: api.Goal{Index: 7, Services: map[string]api.Aim{"blog_web": api.AimScaled}}, At: t0})
+		if isHeld := report.Phase == api.PhaseHeld && report.Parts[0].Cause == api.CauseSingleton; isHeld != isSingleton {
+			t.Errorf("singleton: %v, but the outcome is %+v", isSingleton, report.Outcome)
 		}
 	}
 }
@@ -69,7 +69,8 @@ func BenchmarkStatusWithoutNodes(b *testing.B) {
 			Status: api.TaskStatus{State: api.TaskPending}, Reason: api.ReasonNoNode.Text("3 are full"),
 		})
 	}
+	snap.Tasks = state(tasks...).Tasks
 	for b.Loop() {
-		serviceStatus(snap, svc, tasks, 7, t0)
+		NewView(snap, 7, t0).Status(svc)
 	}
 }

@@ -1,0 +1,170 @@
+package releases
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/progress"
+)
+
+// judge returns the outcome of a change that a command or a notification follows. If the change is a release, the
+// outcome is that release's.
+func judge(v *progress.View, c progress.Change) progress.Report {
+	h, at := releaseOf(v.Snap, c)
+	if at < 0 {
+		return progress.Of(v, c)
+	}
+	var report progress.Report
+	if back := slices.IndexFunc(h, func(s stored) bool { return s.returnsFrom() == h[at].number() }); back >= 0 {
+		report = h[back].asReturnFrom(v, h[at], c)
+	} else {
+		report = progress.Of(v, h[at].completing(v, c))
+		h.noteAtomic(v, h[at], &report)
+	}
+	hasEnded := report.Phase != api.PhaseUnderWay && !report.Busy
+	if hasEnded && !report.Phase.Reached() && !c.Follows {
+		report.Releases = h.inUse(v)
+	}
+	return report
+}
+
+// releaseOf returns the history of a change's stack, and the place of the change's release; -1 if it has none. A deploy
+// that has changed nothing shares the release before it. Whoever follows a stack is at its last release.
+func releaseOf(snap *api.Snapshot, c progress.Change) (h history, at int) {
+	if c.Stack == "" || (!c.Deploy && !c.Follows) {
+		return nil, -1
+	}
+	h = historyIn(snap, c.Stack)
+	if !c.Follows {
+		later := slices.IndexFunc(h, func(s stored) bool { return s.Meta.Created > c.Index })
+		if later < 0 {
+			return h, len(h) - 1
+		}
+		return h, later - 1
+	}
+	if len(h) == 0 || h.last().Meta.Created < c.Index { // a restart is no release
+		return nil, -1
+	}
+	if failed := h.last().returnsFrom(); failed != 0 {
+		return h, slices.IndexFunc(h, func(s stored) bool { return s.number() == failed })
+	}
+	return h, len(h) - 1
+}
+
+// completing returns a change with the aims of its release.
+func (s stored) completing(v *progress.View, c progress.Change) progress.Change {
+	aims := aiming(api.AimUnchanged, slices.Collect(maps.Keys(c.Services)))
+	if c.Follows {
+		c.Deploy = s.isDeploy()
+		maps.Copy(aims, c.Services)
+	}
+	if c.Deploy {
+		doubtful := slices.DeleteFunc(s.inDoubt(v), func(name string) bool { return v.Service(name) == nil })
+		for _, name := range doubtful {
+			if aims[name] != api.AimChanged {
+				aims[name] = api.AimRuns
+			}
+		}
+	}
+	for _, name := range s.changed(v) {
+		switch svc := v.Service(name); {
+		case c.Follows && s.hasProven(svc):
+			aims[name] = api.AimUnchanged // the news must not depend on how soon the leader looks
+		case c.Index == s.Meta.Created:
+			aims[name] = api.AimChanged
+		}
+	}
+	c.Services = aims
+	return c
+}
+
+// hasProven reports whether the release has succeeded, and the service has had no further update. svc may be nil.
+func (s stored) hasProven(svc *api.Service) bool {
+	if svc == nil || s.outcome() != api.ReleaseSucceeded || svc.SpecVersion > s.Meta.Created {
+		return false
+	}
+	return svc.Update == nil || svc.Update.State == api.UpdateCompleted
+}
+
+// noteAtomic lets the report on an atomic release wait for the return, or says why none follows.
+func (h history) noteAtomic(v *progress.View, s stored, report *progress.Report) {
+	if !s.isAtomic() {
+		return
+	}
+	if why := s.notReturned(); why != "" {
+		if !report.Phase.Reached() {
+			report.Note = why
+		}
+		return
+	}
+	recorded := s
+	if h.isOpen(s) {
+		recorded = s.recording(v, report)
+	}
+	if s.hasFailed() || recorded.hasFailed() {
+		report.Phase = api.PhaseUnderWay
+		report.Busy = false
+	}
+}
+
+// asReturnFrom returns the report on a failed atomic release, from which the release s returns the stack.
+func (s stored) asReturnFrom(v *progress.View, failed stored, c progress.Change) progress.Report {
+	back := s.change(v)
+	back.At = c.At
+	if back.At.Before(s.CreatedAt) {
+		back.At = s.CreatedAt
+	}
+	report := progress.Of(v, back)
+	report.Busy = report.Busy || report.Phase == api.PhaseUnderWay
+	report.Phase = api.PhaseRolledBack
+	report.Troubled = append(report.Troubled, slices.DeleteFunc(report.Parts, func(p api.OutcomePart) bool { return p.Phase.Reached() })...)
+	service, why, _ := strings.Cut(failed.Labels[labelWhy], ": ")
+	why = strings.TrimSpace(why + "\n" + failed.Labels[labelOutput])
+	report.Parts = []api.OutcomePart{{Service: service, Phase: api.PhaseRolledBack, Cause: api.CauseReturned, Why: why}}
+	report.Reached = nil
+	if r, err := s.read(nil); err == nil { // an unreadable release only costs the note
+		report.Note = fmt.Sprint("the whole stack is back at release ", r.RollbackTo, staying(r.Stays))
+	}
+	return report
+}
+
+// inUse says which release each service of the stack runs.
+func (h history) inUse(v *progress.View) (uses []api.ReleaseUse) {
+	contents := make([]content, len(h))
+	for i, s := range h {
+		_, _ = s.read(&contents[i]) // an unreadable release has no version
+	}
+	newestWith := func(service string, task api.TaskSpec) int {
+		task = kept(api.ServiceSpec{Task: task}).Task
+		hasIt := func(spec api.ServiceSpec) bool { return spec.Name == service && spec.Task.Same(task) }
+		for i := range slices.Backward(h) {
+			if slices.ContainsFunc(contents[i].Services, hasIt) {
+				return h[i].number()
+			}
+		}
+		return 0
+	}
+	for _, svc := range find.Services(v.Snap, h.last().stack()) {
+		running := make(map[int]int)
+		for _, t := range v.Tasks(svc) {
+			if t.Desired == api.DesiredRun && t.Status.State == api.TaskRunning {
+				running[newestWith(svc.Spec.Name, t.Spec)]++
+			}
+		}
+		if svc.Spec.Job != nil || (len(running) == 0 && v.Status(svc).Completed > 0) { // it runs at other times, or has run
+			running = map[int]int{newestWith(svc.Spec.Name, svc.Spec.Task): 0}
+		}
+		for _, number := range api.SortedKeys(running) {
+			use := api.ReleaseUse{Service: svc.Spec.Name, Release: number}
+			if len(running) > 1 {
+				use.Tasks = running[number]
+			}
+			uses = append(uses, use)
+		}
+	}
+	return uses
+}
