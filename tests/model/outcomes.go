@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/feature/releases"
 )
 
 // outcome compares what a command has promised with the engines and kernels, at the moment of its success. Each
@@ -50,9 +51,23 @@ func (w *world) checkOutcome(o order, calm bool) {
 	case wrong == "":
 	case o.before.Version().Epoch != w.state.Version().Epoch && w.excuse(stateWentBack, o.command):
 	case !o.alone && w.excuse(commandsOverlap, o.command):
+	case w.undoesEarlier(o.command) && w.excuse(commandsOverlap, o.command):
 	default:
 		w.violate(successIsTrue, "after `orch %s`: %s", strings.Join(o.args, " "), wrong)
 	}
+}
+
+// undoesEarlier reports whether the leader has returned a stack during a command, because the atomic release of an
+// earlier command has failed.
+func (w *world) undoesEarlier(c *command) bool {
+	before, err := releases.List(c.before)
+	must(err)
+	now, err := releases.List(w.state)
+	must(err)
+	existed := func(stack string, number int) bool {
+		return slices.ContainsFunc(before, func(r api.Release) bool { return r.Stack == stack && r.Number == number })
+	}
+	return slices.ContainsFunc(now, func(r api.Release) bool { return existed(r.Stack, r.ReturnsFrom) && !existed(r.Stack, r.Number) })
 }
 
 // deployed checks the promise of a deploy.
@@ -144,6 +159,9 @@ func (o *outcome) serviceRuns(name string) string {
 		return ""
 	}
 	filled := map[api.SlotKey]bool{}
+	for _, slot := range svc.Done { // the release to which the stack has returned had run them
+		filled[slot] = true
+	}
 	for _, c := range o.stacks.started {
 		if c.task.ServiceID != svc.ID {
 			continue

@@ -67,7 +67,7 @@ func (c *command) argsWith(flags ...string) []string {
 
 func deployStack(s *step) order {
 	f, prune := s.editFile(s.anyStack()).clone(), s.chance(85)
-	c := deployCommand(s.anyDoor(), f, when(prune, "--prune"), s.maybe(10, "--take-routes"))
+	c := deployCommand(s.anyDoor(), f, when(prune, "--prune"), s.maybe(10, "--take-routes"), s.maybe(20, "--atomic"))
 	return order{c, func(o *outcome) string { return o.deployed(f, prune) }}
 }
 
