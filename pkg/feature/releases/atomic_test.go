@@ -264,6 +264,32 @@ func TestAtomicRunsNoStepAgain(t *testing.T) {
 	}
 }
 
+// The image "long" runs until the test ends it.
+func TestAtomicLetsARunningMigrationEnd(t *testing.T) {
+	const step = "shop_web-pre-start-1"
+	asService := func(s *api.ServiceSpec) { s.Mode = api.ModeReplicated }
+	stack := func(migration, web, worker string) change.Deploy {
+		d := migrating(migration, web, asService)
+		d.Services = append(d.Services, service("worker", worker))
+		return d
+	}
+	c := newCluster(t)
+	c.do(stack("job-1", "v1", "w1"))
+	c.do(atomically(stack("long", "v2", "bad")))
+	equal(t, "tasks meanwhile", []string{"shop_web v1", step + " long", "shop_worker w1"}, c.running())
+	for _, task := range c.snap().Tasks {
+		if task.Spec.Image == "long" {
+			ended := *task
+			ended.Status.State = api.TaskComplete
+			c.commit(api.Change{Task: &ended})
+		}
+	}
+	c.run(time.Minute)
+	equal(t, "runs", []string{"job-1", "long"}, c.runsOf(step))
+	equal(t, "the return", api.ReleaseSucceeded, c.lastRelease().Outcome)
+	equal(t, "stays", []string{step}, c.lastRelease().Stays)
+}
+
 func TestAtomicRunsNoScriptAgainThatNobodyAwaits(t *testing.T) {
 	stack := func(seed, server, web string) change.Deploy {
 		specs := []api.ServiceSpec{service("seed", seed), service("server", server), service("web", web)}
