@@ -96,7 +96,8 @@ func (c *Change) addInStack(v *View, svc *api.Service) {
 	}
 	switch name := svc.Spec.Name; {
 	case wantsSpec(c.Services[name]):
-	case svc.Update.Paused() && svc.SpecVersion <= c.Index:
+	case svc.SpecVersion > c.Index: // a later change answers for it
+	case svc.Update.Paused():
 		c.Services[name] = api.AimRuns
 	case svc.StartsOnce() && slices.ContainsFunc(svc.Spec.DependsOn, isUpdated):
 		c.Services[name] = aimDependant

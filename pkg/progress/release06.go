@@ -43,7 +43,7 @@ func (w *Watch06) Of(status *api.StackStatus, now time.Time) Report {
 		f.isOnHold = s.Steady != nil
 		f.isSteady = f.isOnHold && *s.Steady
 		known[s.Name] = f
-		if c.Services[s.Name] == api.AimUnchanged {
+		if c.Services[s.Name] == api.AimUnchanged && s.SpecVersion <= c.Index {
 			c.Services[s.Name] = api.AimRuns
 		}
 		c.addSteps(s.Name, s.Update, needs)

@@ -116,6 +116,13 @@ func TestCommandAndHistoryAgree(t *testing.T) {
 			equal(c.t, "the first", "failed, failed", first.ends(2))
 			equal(c.t, "the second", "failed, failed", second.ends(3))
 		},
+		"a later deploy adds a dependant that fails": func(c *cluster) {
+			next := service("db", "db:2")
+			first := c.begin(deploy(next, web("web:1")))
+			second := c.begin(deploy(next, web("web:1"), needing(service("worker", "bad"), "db", api.DependencyStarted)))
+			equal(c.t, "the first", "done, succeeded", first.ends(2))
+			equal(c.t, "the second", "failed, failed", second.ends(3))
+		},
 		"an update is rolled back": func(c *cluster) {
 			bad := web("bad")
 			bad.Update.FailureAction = api.FailureRollback
