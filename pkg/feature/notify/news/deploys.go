@@ -133,11 +133,23 @@ func (p *planner) isUntold(s *api.Service, isPast bool) bool {
 	switch {
 	case isNoDeploy(s), isKnown && was == now, isPast && was.Version > now.Version:
 		return false
-	case was == Deploy{Version: now.Version, State: api.UpdateRunning} && now.State == api.UpdateCompleted:
-		p.told.Deploys[s.ID] = now // its stack's deploy was reported as failed meanwhile
+	case now.completes(was):
+		p.told.Deploys[s.ID] = now // its stack's deploy was reported as failed or rolled back meanwhile
 		return false
 	}
 	return true
+}
+
+// completes reports whether d is the plain end of an update or a rollback that was running.
+func (d Deploy) completes(was Deploy) bool {
+	switch d.State {
+	case api.UpdateCompleted:
+		return was == Deploy{Version: d.Version, State: api.UpdateRunning}
+	case api.RollbackComplete:
+		return was == Deploy{Version: d.Version, State: api.RollbackRunning}
+	default:
+		return false
+	}
 }
 
 // change returns the deploy as the leader judges it.

@@ -440,6 +440,11 @@ func TestDeploys(t *testing.T) {
 			l.see(100)
 			l.want("10 deploy-rolled-back api web")
 		},
+		"a slow rollback is one message": func(l *leader) {
+			l.has(service("web", 3, api.RollbackRunning, false)).see(100)
+			l.has(service("web", 3, back, true)).see(100)
+			l.want("30 deploy-rolled-back web")
+		},
 		"a paused update does not wait for ever, and the rest is no success": func(l *leader) {
 			l.has(service("db", 2, paused, false), service("web", 2, running, false)).see(100, failing("db"))
 			l.has(service("db", 2, paused, false), service("web", 2, completed, true)).see(100, failing("db"))
