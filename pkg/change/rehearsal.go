@@ -97,7 +97,7 @@ func (r *rehearsal) run() {
 		before := r.snap
 		r.lead()
 		r.obey(round)
-		if r.snap != before || r.endMigrations() {
+		if r.snap != before || r.endMigrations() || r.endWaitsForClients() {
 			continue
 		}
 		wake := orchestrator.NextWake(r.snap, r.now)
@@ -107,6 +107,24 @@ func (r *rehearsal) run() {
 		r.now = wake
 	}
 	r.partial = true
+}
+
+// endWaitsForClients lets the updates go on that await clients, and reports whether there are any.
+func (r *rehearsal) endWaitsForClients() bool {
+	var changes []api.Change
+	for _, svc := range r.snap.Services {
+		if svc.Update.Running() && svc.Update.AwaitsClients {
+			next, update := *svc, *svc.Update
+			update.AwaitsClients = false
+			next.Update = &update
+			changes = append(changes, api.Change{Service: &next})
+		}
+	}
+	if len(changes) == 0 {
+		return false
+	}
+	r.snap = store.After(r.snap, changes)
+	return true
 }
 
 // lead takes a step of the leader.
