@@ -85,17 +85,14 @@ func (s stored) makeReturn(in change.Input) (*change.Plan, error) {
 			return nil, fmt.Errorf("an outage may be why %s fails its clients; if the release is the cause, run `orch stack rollback %s`", svc.Spec.Name, stack)
 		}
 	}
+	if dependency := s.onlyAwaitsNodeOf(viewOf(in.Snapshot, in.Now)); dependency != "" {
+		return nil, fmt.Errorf("the release only waits for %s, which has no node; deploy it again when that service runs", dependency)
+	}
 	plan, err := s.returnTo(in, target)
 	if err != nil {
 		return nil, fmt.Errorf("%w; when that is fixed, run `orch stack rollback --to %d %s`", err, target, stack)
 	}
 	return plan, nil
-}
-
-// mayMeetOutage reports whether an update is paused by errors that no old task could have shared. Only an explicit
-// fail_on_errors lets these undo a release.
-func mayMeetOutage(svc *api.Service) bool {
-	return svc.PausedByErrors() && svc.Update.Verdict.Unpaired && !svc.Spec.FailOnErrors
 }
 
 func (s stored) returnTo(in change.Input, target int) (*change.Plan, error) {
@@ -146,7 +143,11 @@ func adoptUnfinished(p *change.Plan, d change.Deploy) {
 	if r, err := last.read(nil); err != nil || r.RollbackTo != 0 {
 		return
 	}
-	if !last.isAtomic() || last.notReturned() != "" { // the obstacle may be gone
-		p.Add(api.Change{File: last.labelled(api.LabelAtomic, "true").labelled(labelNotReturned, "").File})
+	if last.isAtomic() && last.notReturned() == "" {
+		return
 	}
+	if last.hasFailed() { // it may be recovering, or the obstacle to its return may be gone
+		last, _ = last.with(verdict{outcome: api.ReleaseRunning}).judged(viewOf(p.Before(), p.Now()))
+	}
+	p.Add(api.Change{File: last.labelled(api.LabelAtomic, "true").File})
 }

@@ -172,11 +172,7 @@ func TestAtomicAfterErrorsOfClients(t *testing.T) {
 			web.FailOnErrors = tt.isExplicit
 			c.start(atomically(deploy(web)))
 			c.run(time.Second)
-			judged := *c.snap().ServiceByName("shop_web")
-			update := *judged.Update
-			update.Verdict = &api.Verdict{Why: "5xx", Errors: true, Unpaired: tt.isUnpaired}
-			judged.Update = &update
-			c.commit(api.Change{Service: &judged})
+			c.failClients("shop_web", tt.isUnpaired)
 			c.run(time.Minute)
 			equal(t, "tasks", []string{"shop_web " + tt.want}, c.running())
 		})

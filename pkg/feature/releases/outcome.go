@@ -114,12 +114,6 @@ func (s stored) hasOutlived(report *progress.Report) bool {
 	return hasRun && report.Phase == api.PhaseFailed && !slices.ContainsFunc(report.Parts, stopsUpdate)
 }
 
-func (s stored) isSkipped() bool { return s.Labels[labelSkipped] != "" }
-
-func (s stored) isGood() bool {
-	return (&api.Release{Outcome: s.outcome(), Skipped: s.isSkipped()}).IsGood()
-}
-
 // verdictOn puts a report into the history's words.
 func (s stored) verdictOn(v *progress.View, report *progress.Report) verdict {
 	result := verdict{outcome: outcomes[report.Phase]}
@@ -133,13 +127,13 @@ func (s stored) verdictOn(v *progress.View, report *progress.Report) verdict {
 	}
 	switch result.outcome {
 	case api.ReleaseSucceeded:
-		flaw := s.earlierFailure(v)
+		flaw := cmp.Or(s.earlierFailure(v), s.doubt())
 		result.why = shortened(cmp.Or(flaw, s.warning(report)))
 		result.isSkipped = flaw != ""
 	case api.ReleaseIncomplete:
 		changed := s.changed(v)
 		runs := func(svc api.ServiceStatus) bool { return svc.UpToDate > 0 && slices.Contains(changed, svc.Name) }
-		result.isSkipped = !slices.ContainsFunc(report.Services, runs)
+		result.isSkipped = !slices.ContainsFunc(report.Services, runs) || cmp.Or(s.owedMigration(v), s.doubt()) != ""
 	default:
 	}
 	return result
@@ -161,21 +155,6 @@ func (s stored) warning(report *progress.Report) string {
 	for _, svc := range report.Services {
 		if u := svc.Update; u != nil && u.Verdict != nil && !u.StartedAt.Before(s.CreatedAt) {
 			return svc.Name + ": " + u.Verdict.Why
-		}
-	}
-	return ""
-}
-
-// earlierFailure names an earlier release's failed migration or job that the release still has, as after the rollback
-// of only one service. A rollback to the release would run it again.
-func (s stored) earlierFailure(v *progress.View) string {
-	for _, name := range s.unproven() {
-		svc := v.Service(name)
-		if svc == nil || svc.Spec.Job != nil || !v.Status(svc).GaveUp {
-			continue
-		}
-		if svc.Spec.Mode.Job() || len(v.Snap.Awaiting(svc)) > 0 {
-			return name + ": it has failed before, and would run again in a rollback to this release"
 		}
 	}
 	return ""

@@ -218,10 +218,12 @@ func inherited(p *change.Plan, stack string) (history, error) {
 // overtake gives the open releases their outcomes when the next one comes, and returns the changes that store these.
 func (h history) overtake(before *progress.View, p *change.Plan, next *api.Release) (changes []api.Change) {
 	for i, s := range h {
-		if !h.isOpen(s) {
-			continue
+		if h.isOpen(s) {
+			h[i] = s.closed(before, p, next)
 		}
-		h[i] = s.closed(before, p, next)
+		if i == len(h)-1 {
+			h[i] = h[i].doubted(before)
+		}
 		if isInherited := s.Meta.Created == 0; isInherited || h[i] != s {
 			changes = append(changes, api.Change{File: h[i].File})
 		}

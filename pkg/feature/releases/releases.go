@@ -5,8 +5,8 @@
 //	outcome.go   the leader's step, which records how a release has ended; copies.go keeps old secrets and configs
 //	goal.go      which services a release answers for; judge.go gives commands and notifications the same answer
 //	rollback.go  turns a release into a deploy; rules.go keeps its ports guarded
-//	atomic.go    returns a stack from a failed atomic release; atomic_steps.go and atomic_guards.go say what stays
-//	undone.go    keeps a rollback from returning to what an earlier one has undone
+//	atomic.go    returns a stack from a failed atomic release; atomic_steps.go, atomic_guards.go and atomic_outage.go say what stays
+//	undone.go    keeps a rollback from returning to what an earlier one has undone; skipped.go, to what has never worked
 //	secrets.go   keeps a rollback from bringing back a revoked secret
 //	diff.go      compares two releases
 //	images.go    asks the nodes for the images of releases

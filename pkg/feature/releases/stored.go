@@ -32,6 +32,7 @@ const (
 	labelChanged  = "changed"  // the names of the services that the release has changed, separated by spaces
 	labelUnproven = "unproven" // likewise, other services whose version had not worked yet
 	labelSkipped  = "skipped"  // set for api.Release.Skipped
+	labelDoubt    = "doubt"    // of a release that the next one has found in progress: why it will be skipped
 	labelOutput   = "output"   // of a failed atomic release: the output of the task, which the return removes
 
 	labelNotReturned = "not-returned" // why a failed atomic release stays
@@ -111,6 +112,9 @@ func (s stored) with(v verdict) stored {
 	next.Labels[labelOutcome], next.Labels[labelWhy] = string(v.outcome), v.why
 	setLabel(next.Labels, labelOutput, v.output)
 	setFlag(next.Labels, labelSkipped, v.isSkipped)
+	if !(stored{&next}).hasFailed() {
+		delete(next.Labels, labelNotReturned)
+	}
 	return stored{&next}
 }
 
