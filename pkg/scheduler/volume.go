@@ -36,7 +36,7 @@ func (h *home) data() string {
 		return h.database.String()
 	}
 	if h.standby != "" {
-		return "the primary copy of " + h.volume
+		return "the primary of " + h.volume
 	}
 	return "the volume " + h.volume
 }
@@ -66,9 +66,9 @@ func (h *home) absence(n *api.Node) string {
 	case h.standby == "":
 		return "away"
 	case n.Absence == api.AbsenceDaemon:
-		return "only its daemon is away; " + h.standby + " has a current second copy"
+		return "only its daemon is away; " + h.standby + " has a current copy"
 	}
-	return "away; " + h.standby + " has a current second copy"
+	return "away; " + h.standby + " has a current copy"
 }
 
 // use is a task with its node.

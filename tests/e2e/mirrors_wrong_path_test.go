@@ -20,11 +20,7 @@ func TestMirrorWrongPath(t *testing.T) {
 	need.FromApt(t, "PostgreSQL", images.PostgreSQL.Unpacked())
 	image := probeImage("loader-postgres")
 	mustDo(t, importOnce(images.PostgreSQL, image))
-	deploy := func(target string, want ...string) {
-		t.Helper()
-		d.set("POSTGRES_IMAGE="+image, "TARGET="+target)
-		d.do(t, want, "deploy", "--timeout", "5m", "-c", "wrong-path.yaml", "up")
-	}
+	deploy := []string{"deploy", "--timeout", "5m", "-c", "wrong-path.yaml", "up"}
 	hasRow := func() {
 		t.Helper()
 		d.awaitDatabase(t)
@@ -32,7 +28,8 @@ func TestMirrorWrongPath(t *testing.T) {
 			t.Errorf("the table has %q", got)
 		}
 	}
-	deploy(wrong, "mount up_data at "+right, "done, but see the warnings")
+	d.set("POSTGRES_IMAGE="+image, "TARGET="+wrong)
+	d.fail(t, []string{"mount up_data at " + right}, deploy...)
 	d.sql(t, "CREATE TABLE t AS SELECT 4711 AS n")
 	home, _ := d.awaitMirrors(t, "n1", "up_data")
 	d.do(t, []string{"its database is gone", "mount up_data at " + right}, "risks", "up")
@@ -52,7 +49,8 @@ func TestMirrorWrongPath(t *testing.T) {
 	if out, err := exec.CommandContext(t.Context(), "cp", "-a", found.Items[0].Mountpoint+"/.", d.path(t, home, "up_data")).CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	deploy(right, "everything runs")
+	d.set("TARGET=" + right)
+	d.do(t, []string{"everything runs"}, deploy...)
 	hasRow()
 
 	primary, _ := d.awaitMirrors(t, "n1", "up_data")

@@ -198,7 +198,8 @@ func testFixWithNodeDown(t *testing.T, d *desk) {
 	}
 	d.cluster.awaitOutput(t, "n1", []string{"no suitable node"}, "why", "site_web")
 	d.set("WEB=2")
-	out := d.fail(t, []string{"site_web: 2 of 3 run", "the change has reached all running replicas of site_web"}, "deploy", "site")
+	out := d.fail(t, []string{"site_web: 2 of 3 run", "runs in site_db, site_mail and site_web"}, "deploy", "site")
+	d.do(t, []string{"incomplete"}, "stack", "history", "site")
 	saysNot(t, out, "everything runs")
 	d.answersWith(t, siteWebPort, "2")
 	saysNot(t, d.do(t, []string{"node n3 has a problem"}, "restart", "site_mail"), "on every node")

@@ -32,17 +32,22 @@ func (c *container) reportDatabaseFiles() {
 	c.state.Files = api.VolumeFiles{Filled: databaseDir, Empty: api.JoinMountPoints(others)}
 }
 
+// deployMisplaced creates a database that writes beside its volume. The deploy fails, and the database runs.
+func (d drilling) deployMisplaced(volume string) {
+	deploy := d.deployText(misplacedFile(volume))
+	d.mustSay(deploy, "mount shop_data at "+databaseDir)
+	d.holds(successIsTrue, "the deploy of a misplaced database fails", deploy.status == 1)
+}
+
 var databaseDrills = []drill{
 	{code: api.ProblemDatabaseMisplaced, name: "correct the mount", run: func(d drilling) {
-		deploy := d.deployText(misplacedFile("{}"))
-		d.mustSay(deploy, "done, but see the warnings")
-		d.warning(deploy, "mount shop_data at "+databaseDir)
+		d.deployMisplaced("{}")
 		d.follow("mount shop_data at "+databaseDir, func(overview.Problem) {
 			d.mustSucceed(d.deployText(rightlyPlacedFile("{}"), "--accept", "empty:shop_db"))
 		})
 	}},
 	{name: "a misplaced database does not move with its volume", run: func(d drilling) {
-		d.onlyOn(d.node(2), func() { d.mustSucceed(d.deployText(misplacedFile("{}"))) })
+		d.onlyOn(d.node(2), func() { d.deployMisplaced("{}") })
 		plan := d.must("node drain n2 --plan")
 		d.mustSay(plan, "Only then can its named volumes leave that node")
 		d.check("the plan advises no move", !strings.Contains(plan.stdout+plan.stderr, "--move-volumes"))
@@ -54,7 +59,7 @@ var databaseDrills = []drill{
 	}},
 	{name: "a misplaced database does not fail over", mirrors: true, managers: 3, run: func(d drilling) {
 		const mirrored = "{x-orch: {copies: 2, size: 400m}}"
-		d.mustSucceed(d.deployText(misplacedFile(mirrored)))
+		d.deployMisplaced(mirrored)
 		d.sleep(d.ctx, 20*time.Second)
 		home := d.serversMachine()
 		d.door = new(on(d.machineOf(d.anyMirror().Second.Node)))

@@ -31,6 +31,21 @@ var mirrorDrills = []drill{
 		d.expectCopiesStay(first, time.Minute)
 		d.expectRunning("bank_db", "db:1")
 	}},
+	{name: "a deploy beside a primary whose daemon is away", mirrors: true, managers: 3, run: func(d drilling) {
+		file := func(tag string) string {
+			return "services: {db: {image: 'db:1', volumes: ['data:/data']}, web: {image: 'app:" + tag + "'}}\n" +
+				"volumes: {data: {x-orch: {copies: 2, size: 400m}}}"
+		}
+		d.mustSucceed(d.deployText(file("1")))
+		d.expect("both copies are current", func() bool { return d.anyMirror().Current })
+		mirror := d.anyMirror()
+		d.door = new(on(d.machineOf(mirror.Second.Node)))
+		d.machineOf(mirror.Primary.Node).killDaemon()
+		d.expect("the node is down", func() bool { return d.state.Nodes[mirror.Primary.Node].State == api.NodeDown })
+		deploy := d.deployText(file("2"))
+		d.mustSucceed(deploy)
+		d.mustSay(deploy, "only its daemon is away; "+mirror.Second.Hostname+" has a current copy")
+	}},
 	{name: "a drained node stays drained", mirrors: true, managers: 3, run: func(d drilling) {
 		first := d.openFreeMirror()
 		d.must("node drain %s", first.Primary.Hostname)

@@ -18,13 +18,11 @@ func judge(v *progress.View, c progress.Change) progress.Report {
 	if at < 0 {
 		return progress.Of(v, c)
 	}
-	var report progress.Report
 	if back := slices.IndexFunc(h, func(s stored) bool { return s.returnsFrom() == h[at].number() }); back >= 0 {
-		report = h[back].asReturnFrom(v, h[at], c)
-	} else {
-		report = progress.Of(v, h[at].completing(v, c))
-		h.noteAtomic(v, h[at], &report)
+		return h[back].asReturnFrom(v, h[at], c)
 	}
+	report := progress.Of(v, h[at].completing(v, c))
+	h.noteAtomic(v, h[at], &report)
 	hasEnded := report.Phase != api.PhaseUnderWay && !report.Busy
 	if hasEnded && !report.Phase.Reached() && !c.Follows {
 		report.Releases = h.inUse(v)
