@@ -18,7 +18,7 @@ const slowService = `services:
     deploy: {restart_policy: {delay: 1s}, update_config: {monitor: 0s}}`
 
 // A drain ends when the moved service is ready, and fails if the service cannot start elsewhere.
-func TestDrainAwaitsMovedService(t *testing.T) {
+func TestDrainAwaitsMove(t *testing.T) {
 	t.Parallel()
 	d := &desk{cluster: newCluster(t, lab.Options{Nodes: 2, Managers: 1, Datapath: lab.DatapathTC}), dir: t.TempDir()}
 	d.env = []string{"IMAGE=" + probeImage("v1"), "STATE=" + d.dir}
