@@ -163,7 +163,9 @@ func (j *judge) decide(name string) part {
 }
 
 // isBystander reports whether a change asks nothing of a service. The aim is empty for a mere dependency.
-func isBystander(aim api.Aim) bool { return aim == api.AimUnchanged || aim == aimDependant }
+func isBystander(aim api.Aim) bool {
+	return aim == "" || aim == api.AimUnchanged || aim == aimDependant
+}
 
 func (j *judge) isReplaced(f *facts) bool {
 	return !j.Follows && f.SpecVersion > j.Index && !f.Update.IsRollback()
@@ -277,6 +279,9 @@ func (j *judge) couldStart(f *facts) time.Time {
 
 // lacksDependency reports whether a service waits in vain. Only a deploy gives up on services that it does not name.
 func (j *judge) lacksDependency(f *facts) bool {
+	if api.AwaitsMigration(f.Reason) { // its dependencies are not asked until then
+		return false
+	}
 	for _, d := range f.dependsOn {
 		if _, isNamed := j.Services[d.Service]; !isNamed && !j.Deploy {
 			continue

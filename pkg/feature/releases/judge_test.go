@@ -7,6 +7,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/progress"
 )
 
@@ -127,6 +128,32 @@ func TestCommandAndHistoryAgree(t *testing.T) {
 			bad := web("bad")
 			bad.Update.FailureAction = api.FailureRollback
 			equal(c.t, "the deploy", "rolled-back, rolled back", c.begin(deploy(db, bad)).ends(2))
+		},
+		"an unchanged dependency stays unhealthy": func(c *cluster) {
+			c.do(deploy(db, needing(web("web:1"), "db", api.DependencyHealthy)))
+			sick := *find.Tasks(c.snap(), c.snap().ServiceByName("shop_db").ID)[0]
+			sick.Spec.Image = "slow"
+			sick.Status.Message = "its health check fails"
+			sick.ReadySince = time.Time{}
+			c.commit(api.Change{Task: &sick})
+			c.run(time.Minute)
+			next := c.begin(deploy(db, needing(web("web:2"), "db", api.DependencyHealthy)))
+			equal(c.t, "the deploy", "incomplete, incomplete, but shop_db", next.ends(3))
+		},
+		"it waits for an earlier migration, and a dependency lacks one replica": func(c *cluster) {
+			wide := db
+			wide.Replicas = 2
+			wide.Placement.MaxReplicasPerNode = 1
+			stack := func(step, image string) change.Deploy {
+				migrate := needing(service(step, image), "db", api.DependencyHealthy)
+				migrate.Restart.Condition = api.RestartNone
+				return deploy(wide, migrate, needing(web(step), step, api.DependencyCompleted))
+			}
+			c.do(stack("first", "long"))
+			next := c.begin(stack("second", "job"))
+			c.run(2 * time.Minute)
+			equal(c.t, "the deploy", api.PhaseUnderWay, judge(viewOf(c.snap(), c.now), next.Change).Phase)
+			equal(c.t, "the release", api.ReleaseRunning, must(List(c.snap()))[2].Outcome)
 		},
 		"a migration still runs": func(c *cluster) {
 			migrate := service("migrate", "long")
