@@ -233,7 +233,7 @@ func (a *answers) newsDiffer() string {
 	for _, outcome := range a.outcomes {
 		agreeing = append(agreeing, eventsFor[outcome]...)
 	}
-	if a.release.RollbackTo != 0 { // the message is about the deploy that it undoes
+	if slices.Contains(a.command.args, "rollback") { // the message is about the deploy that it undoes
 		agreeing = append(agreeing, news.DeployRolledBack)
 	}
 	hasEnded := len(agreeing) > 0

@@ -72,6 +72,8 @@ func (s stored) completing(v *progress.View, c progress.Change) progress.Change 
 		switch svc := v.Service(name); {
 		case c.Follows && s.hasProven(svc):
 			aims[name] = api.AimUnchanged // the news must not depend on how soon the leader looks
+		case !c.Follows && s.outcome() == api.ReleaseSucceeded && s.isPast(svc):
+			// The command only waited for other services.
 		case c.Index == s.Meta.Created:
 			aims[name] = api.AimChanged
 		}
@@ -80,9 +82,12 @@ func (s stored) completing(v *progress.View, c progress.Change) progress.Change 
 	return c
 }
 
+// isPast reports whether a later change has replaced or removed the release's version of a service. svc may be nil.
+func (s stored) isPast(svc *api.Service) bool { return svc == nil || svc.SpecVersion > s.Meta.Created }
+
 // hasProven reports whether the release has succeeded, and the service has had no further update. svc may be nil.
 func (s stored) hasProven(svc *api.Service) bool {
-	if svc == nil || s.outcome() != api.ReleaseSucceeded || svc.SpecVersion > s.Meta.Created {
+	if s.outcome() != api.ReleaseSucceeded || s.isPast(svc) {
 		return false
 	}
 	return svc.Update == nil || svc.Update.State == api.UpdateCompleted

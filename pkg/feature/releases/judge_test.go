@@ -105,6 +105,12 @@ func TestCommandAndHistoryAgree(t *testing.T) {
 			equal(c.t, "the first", "replaced, superseded", first.ends(2))
 			equal(c.t, "the second", "done, succeeded", second.ends(3))
 		},
+		"a later deploy comes after its success": func(c *cluster) {
+			first := c.begin(deploy(db, web("web:2")))
+			c.run(time.Minute)
+			c.begin(deploy(db, web("web:3")))
+			equal(c.t, "the first", "done, succeeded", first.ends(2))
+		},
 		"a later deploy changes another service": func(c *cluster) {
 			first := c.begin(deploy(db, web("web:2")))
 			second := c.begin(deploy(service("db", "db:2"), web("web:2")))

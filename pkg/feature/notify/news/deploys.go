@@ -39,12 +39,12 @@ type Moment struct {
 	Judge func(*progress.View, progress.Change) progress.Report
 }
 
-// Overtaken returns the stacks to which a change gives a further deploy, and such services outside of stacks. Their
+// Overtaken returns the stacks in which a change deploys or removes a service, and such services outside of stacks. Their
 // last deploy may have ended between two looks.
 func Overtaken(before, after *api.Snapshot) map[Subject]bool {
 	subjects := make(map[Subject]bool)
 	for _, s := range before.Services {
-		if next := after.Services[s.ID]; next != nil && deployOf(next).Version != deployOf(s).Version {
+		if next := after.Services[s.ID]; next == nil || deployOf(next).Version != deployOf(s).Version {
 			subjects[subjectOf(s)] = true
 		}
 	}
