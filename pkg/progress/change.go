@@ -130,6 +130,9 @@ func (j *judge) report(acked api.Index) Report {
 		case j.counts(f, p):
 			r.Parts = append(r.Parts, p.OutcomePart)
 			busy[p.Phase] = busy[p.Phase] || p.isBusy
+		case p.Phase == api.PhaseUnderWay && f.Failures >= maxFailures: // nothing depends on its recovery
+			p.Why = f.Reason
+			r.Troubled = append(r.Troubled, p.OutcomePart)
 		case p.Phase == api.PhaseUnderWay:
 			busy[api.PhaseDone] = true
 		case p.Phase != api.PhaseCanary:

@@ -34,6 +34,7 @@ type answers struct {
 	events      []news.Event
 	overtakenAt time.Time
 	previous    *answers
+	index       api.Index
 }
 
 // lookTime covers the leader's next look at the cluster for notifications.
@@ -74,9 +75,9 @@ func (v *verdicts) follow(before, after *api.Snapshot, _ []byte) {
 	}
 	queue, err := queueRecords.Get(after, ops)
 	must(err)
-	if queue != nil {
+	if queue != nil && targetRecords.Encoded(after)[ops] != nil {
 		for i := range queue.Messages {
-			v.noteMessage(&queue.Messages[i])
+			v.noteMessage(&queue.Messages[i], targetRecords.Encoded(after)[ops].Meta.Created)
 		}
 	}
 }
@@ -92,7 +93,7 @@ func (v *verdicts) noteRelease(f *api.File) {
 		return
 	}
 	if a == nil || a.release.Number != r.Number {
-		a = &answers{previous: v.last[r.Stack]}
+		a = &answers{previous: v.last[r.Stack], index: f.Meta.Created}
 		if a.previous != nil && r.ReturnsFrom == 0 && a.previous.overtakenAt.IsZero() {
 			a.previous.overtakenAt = time.Now()
 		}
@@ -103,13 +104,14 @@ func (v *verdicts) noteRelease(f *api.File) {
 	a.outcomes = append(a.outcomes, r.Outcome)
 }
 
-func (v *verdicts) noteMessage(m *news.Message) {
+// noteMessage gives a message to the releases that it may be about. The target hears of none before its own index.
+func (v *verdicts) noteMessage(m *news.Message, target api.Index) {
 	isAboutDeploy := strings.HasPrefix(string(m.Event), "deploy-")
 	if v.queued[m.ID] || !isAboutDeploy {
 		return
 	}
 	v.queued[m.ID] = true
-	for a := v.last[m.Stack]; a != nil; a = a.previous {
+	for a := v.last[m.Stack]; a != nil && a.index > target; a = a.previous {
 		if !a.overtakenAt.IsZero() && time.Since(a.overtakenAt) > lookTime {
 			return
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/feature"
-	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/progress"
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
@@ -63,7 +63,10 @@ func planReturn(in change.Input) []api.Change {
 	plan, err := due[0].makeReturn(in)
 	if err != nil {
 		why := shortened("there is no automatic return: " + err.Error())
-		return []api.Change{{File: due[0].labelled(labelNotReturned, why).File}}
+		left := due[0].labelled(labelNotReturned, why)
+		_, isOutage := errors.AsType[outageError](err)
+		setFlag(left.Labels, labelOutage, isOutage)
+		return []api.Change{{File: left.File}}
 	}
 	return plan.Changes
 }
@@ -80,13 +83,10 @@ func (s stored) makeReturn(in change.Input) (*change.Plan, error) {
 	case target == 0:
 		return nil, errors.New("no earlier release has succeeded")
 	}
-	for _, svc := range find.Services(in.Snapshot, stack) {
-		if mayMeetOutage(svc) {
-			return nil, fmt.Errorf("an outage may be why %s fails its clients; if the release is the cause, run `orch stack rollback %s`", svc.Spec.Name, stack)
-		}
-	}
-	if dependency := s.onlyAwaitsNodeOf(viewOf(in.Snapshot, in.Now)); dependency != "" {
-		return nil, fmt.Errorf("the release only waits for %s, which has no node; deploy it again when that service runs", dependency)
+	view := viewOf(in.Snapshot, in.Now)
+	report := progress.Of(view, s.change(view))
+	if why := s.blamesOutage(view, &report); why != "" {
+		return nil, outageError(why)
 	}
 	plan, err := s.returnTo(in, target)
 	if err != nil {

@@ -171,3 +171,36 @@ func TestForecastGoesPastAWaitForClients(t *testing.T) {
 	c.run(time.Minute)
 	equal(t, "steps", 4, len(must(c.plan(resume("shop_web"))).Describe().Steps))
 }
+
+// The first task of a service may come long after its release.
+func TestAtomicReturnsIfAServiceFailsOnceItHasANode(t *testing.T) {
+	c := newCluster(t)
+	c.do(deploy(service("web", "v1")))
+	equal(t, "the deploy", "incomplete, incomplete", c.begin(atomically(deploy(service("web", "v2"), homeless(service("worker", "bad"))))).ends(2))
+	c.labelNode("yes")
+	c.run(time.Minute)
+	equal(t, "tasks", []string{"shop_web v1"}, c.running())
+}
+
+func TestAtomicLeavesAFixWhileAnUnchangedDependencyCrashes(t *testing.T) {
+	stack := func(db, version string) change.Deploy {
+		return deploy(service("db", db), needing(service("web", version), "db", api.DependencyHealthy), service("worker", version))
+	}
+	c := newCluster(t)
+	c.do(stack("d1", "v1"))
+	c.spoil("shop_db")
+	c.begin(atomically(stack("bad", "v2"))).await()
+	c.run(11 * time.Minute)
+	c.run(time.Minute) // the first step after the deadline
+	equal(t, "tasks", []string{"shop_web v1", "shop_worker v2"}, c.running())
+}
+
+func TestAtomicReturnsBesideErrorsThatMayBeAnOutage(t *testing.T) {
+	c := newCluster(t)
+	c.do(deploy(service("web", "v1"), service("worker", "v1")))
+	c.start(deploy(service("web", "v2"), service("worker", "v1")))
+	c.failClients("shop_web", true)
+	c.start(atomically(deploy(service("web", "v2"), service("worker", "bad"))))
+	c.run(time.Minute)
+	equal(t, "tasks", []string{"shop_web v1", "shop_worker v1"}, c.running())
+}

@@ -75,6 +75,7 @@ type verdict struct {
 	outcome   api.ReleaseOutcome
 	why       string
 	output    string // see labelOutput
+	untried   string // see labelUntried
 	isSkipped bool
 }
 
@@ -93,13 +94,16 @@ func (s stored) judged(v *progress.View) (_ stored, again time.Time) {
 	if report.Phase == api.PhaseDone && report.Busy {
 		return s, report.Again
 	}
+	if s.outgrowsOutage(v, &report) {
+		return s.labelled(labelNotReturned, ""), report.Again
+	}
 	return s.recording(v, &report), report.Again
 }
 
 // recording returns the release with the outcome of a report, which is s if that is no news.
 func (s stored) recording(v *progress.View, report *progress.Report) stored {
 	next := s.verdictOn(v, report)
-	isSame := next.outcome == s.outcome() && next.isSkipped == s.isSkipped()
+	isSame := next.outcome == s.outcome() && next.isSkipped == s.isSkipped() && next.untried == s.Labels[labelUntried]
 	if next.outcome == "" || isSame || s.hasOutlived(report) {
 		return s
 	}
@@ -107,11 +111,29 @@ func (s stored) recording(v *progress.View, report *progress.Report) stored {
 }
 
 // hasOutlived reports whether a failure comes after the release has run on all nodes that there were. An outage may
-// last for days. As after a success, such a failure does not change the outcome, unless it stops an update.
+// last for days. As after a success, such a failure does not change the outcome, unless it stops an update, or comes
+// with a service's first task.
 func (s stored) hasOutlived(report *progress.Report) bool {
-	stopsUpdate := func(p api.OutcomePart) bool { return p.Cause == api.CausePaused }
-	hasRun := s.outcome() == api.ReleaseIncomplete && !s.isSkipped()
-	return hasRun && report.Phase == api.PhaseFailed && !slices.ContainsFunc(report.Parts, stopsUpdate)
+	isOwn := func(p api.OutcomePart) bool {
+		return p.Cause == api.CausePaused || slices.Contains(s.untried(), p.Service)
+	}
+	return s.outcome() == api.ReleaseIncomplete && report.Phase == api.PhaseFailed && !slices.ContainsFunc(report.Decisive(), isOwn)
+}
+
+func (s stored) untried() []string { return strings.Fields(s.Labels[labelUntried]) }
+
+// stillUntried returns the services of an incomplete release that have had no running task.
+func (s stored) stillUntried(v *progress.View, report *progress.Report) (names []string) {
+	candidates := s.answersFor(v)
+	if s.outcome() == api.ReleaseIncomplete {
+		candidates = s.untried()
+	}
+	for _, svc := range report.Services {
+		if !svc.Converged && svc.UpToDate == 0 && slices.Contains(candidates, svc.Name) {
+			names = append(names, svc.Name)
+		}
+	}
+	return names
 }
 
 // verdictOn puts a report into the history's words.
@@ -131,6 +153,7 @@ func (s stored) verdictOn(v *progress.View, report *progress.Report) verdict {
 		result.why = shortened(cmp.Or(flaw, s.warning(report)))
 		result.isSkipped = flaw != ""
 	case api.ReleaseIncomplete:
+		result.untried = strings.Join(s.stillUntried(v, report), " ")
 		changed := s.changed(v)
 		runs := func(svc api.ServiceStatus) bool { return svc.UpToDate > 0 && slices.Contains(changed, svc.Name) }
 		result.isSkipped = !slices.ContainsFunc(report.Services, runs) || cmp.Or(s.owedMigration(v), s.doubt()) != ""

@@ -31,11 +31,13 @@ const (
 	labelDeploy   = "deploy"   // set for a deploy or rollback of the whole stack
 	labelChanged  = "changed"  // the names of the services that the release has changed, separated by spaces
 	labelUnproven = "unproven" // likewise, other services whose version had not worked yet
+	labelUntried  = "untried"  // of an incomplete release: the changed services that have had no running task, likewise
 	labelSkipped  = "skipped"  // set for api.Release.Skipped
 	labelDoubt    = "doubt"    // of a release that the next one has found in progress: why it will be skipped
 	labelOutput   = "output"   // of a failed atomic release: the output of the task, which the return removes
 
 	labelNotReturned = "not-returned" // why a failed atomic release stays
+	labelOutage      = "outage"       // with labelNotReturned: it stays only until it has a failure that no outage explains
 )
 
 // content is what a rollback restores.
@@ -111,6 +113,7 @@ func (s stored) with(v verdict) stored {
 	next.Labels = maps.Clone(s.Labels)
 	next.Labels[labelOutcome], next.Labels[labelWhy] = string(v.outcome), v.why
 	setLabel(next.Labels, labelOutput, v.output)
+	setLabel(next.Labels, labelUntried, v.untried)
 	setFlag(next.Labels, labelSkipped, v.isSkipped)
 	if !(stored{&next}).hasFailed() {
 		delete(next.Labels, labelNotReturned)

@@ -35,6 +35,9 @@ func (g Goal) wordsFor(part api.OutcomePart, status *api.StackStatus) string {
 	case api.CauseDependency:
 		return ""
 	case api.CausePaused:
+		if s.Update == nil { // a deployer gets no status of a service that has just been removed
+			return name + ": " + why
+		}
 		return name + ": " + g.paused(s)
 	case api.CauseUndone:
 		return fmt.Sprintf("%s: the update was rolled back: %s\n(%s%s)", name, why, afterRollback(s), g.notRolledBack(status))

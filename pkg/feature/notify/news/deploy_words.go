@@ -30,12 +30,8 @@ func wordsFor(o *api.Outcome) (_ Event, words string) {
 }
 
 // goodItems lists the services of a deploy that has succeeded.
-func (p *planner) goodItems(report *progress.Report, d *untold) (items []Item) {
+func goodItems(report *progress.Report, d *untold) (items []Item) {
 	for _, s := range d.services {
-		_, isKnown := p.told.Deploys[s.ID]
-		if !isKnown && p.Present.View.Snap.Services[s.ID] == nil {
-			continue // an earlier look has seen its removal, and has forgotten that its deploy is old
-		}
 		why := s.Spec.Task.Image
 		if s.Update != nil && s.Update.Message != "" {
 			why = "despite failures: " + s.Update.Message

@@ -133,6 +133,8 @@ func (p *planner) isUntold(s *api.Service, isPast bool) bool {
 	switch {
 	case isNoDeploy(s), isKnown && was == now, isPast && was.Version > now.Version:
 		return false
+	case !isKnown && p.Present.View.Snap.Services[s.ID] == nil:
+		return false // an earlier look may have seen its removal, and have forgotten that its deploy is old
 	case now.completes(was):
 		p.told.Deploys[s.ID] = now // its stack's deploy was reported as failed or rolled back meanwhile
 		return false
@@ -192,7 +194,7 @@ func (p *planner) planDeploy(m Moment, d *untold) {
 	p.timers[d.String()] = Timer{}
 	items := p.badItems(&report)
 	if event == DeploySucceeded {
-		items = p.goodItems(&report, d)
+		items = goodItems(&report, d)
 	}
 	for _, s := range d.services {
 		p.told.Deploys[s.ID] = deployOf(s)

@@ -380,6 +380,11 @@ func TestDeploys(t *testing.T) {
 			l.see(5)
 			l.want("0 deploy-succeeded old web")
 		},
+		"a deploy is told although its stack is removed before the next look": func(l *leader) {
+			l.has(service("web", 1, "", true)).see(5)
+			l.passes(service("web", 2, completed, true)).passes().see(5)
+			l.want("0 deploy-succeeded web", "5 deploy-succeeded web")
+		},
 		"the loader of a dump is no deploy": func(l *leader) {
 			l.has(service(api.ScratchPrefix+"1", 1, "", true)).see(50)
 			l.want()
