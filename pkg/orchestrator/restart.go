@@ -53,6 +53,8 @@ func (p *planner) afterEnd(svc *api.Service, ended []*task) restart {
 		return restart{again: true, reason: last.Moving}
 	case svc.Spec.OnAddressChange != nil && (failed(svc, last) || last.TimedOut()):
 		return p.retryHook(last)
+	case hasMigrated(svc, last): // its dependants go on, so no update may repeat it
+		return restart{}
 	case beforeResume(svc, last):
 		return restart{again: true, reason: "the update was resumed"}
 	case last.Status.State == api.TaskOrphaned,
@@ -87,6 +89,11 @@ func (p *planner) afterEnd(svc *api.Service, ended []*task) restart {
 		}
 	}
 	return r
+}
+
+// hasMigrated reports whether a task is a migration that has done its work.
+func hasMigrated(svc *api.Service, t *task) bool {
+	return t.Migration && t.Status.State == api.TaskComplete && svc.Spec.Restart.Condition != api.RestartAny
 }
 
 // row has tasks of a slot that have ended by themselves one after the other, newest first.

@@ -273,14 +273,7 @@ func TestAtomicLetsARunningMigrationEnd(t *testing.T) {
 	c.do(stack("job-1", "v1", "w1"))
 	c.do(atomically(stack("long", "v2", "bad")))
 	equal(t, "tasks meanwhile", []string{"shop_web v1", step + " long", "shop_worker w1"}, c.running())
-	for _, task := range c.snap().Tasks {
-		if task.Spec.Image == "long" {
-			ended := *task
-			ended.Status.State = api.TaskComplete
-			c.commit(api.Change{Task: &ended})
-		}
-	}
-	c.run(time.Minute)
+	c.endLong(api.TaskComplete, "")
 	equal(t, "runs", []string{"job-1", "long"}, c.runsOf(step))
 	equal(t, "the return", api.ReleaseSucceeded, c.lastRelease().Outcome)
 	equal(t, "stays", []string{step}, c.lastRelease().Stays)
@@ -318,5 +311,49 @@ func TestAtomicKeepsTheGuards(t *testing.T) {
 	equal(t, "the reach of web", web.Reach, c.snap().ServiceByName("shop_web").Spec.Reach)
 	if n := c.snap().NetworkByName("shop_back"); n == nil || n.Removing || !n.Internal {
 		t.Errorf("the internal network is %+v", n)
+	}
+}
+
+// endLong ends the running tasks of the image "long".
+func (c *cluster) endLong(state api.TaskState, message string) {
+	for _, task := range api.Sorted(c.snap().Tasks) {
+		if task.Spec.Image == "long" && task.Status.State == api.TaskRunning {
+			ended := *task
+			ended.Status.State = state
+			ended.Status.Message = message
+			c.commit(api.Change{Task: &ended})
+		}
+	}
+	c.run(time.Minute)
+}
+
+// The fix of a returned release usually has the same migration.
+func TestFixAfterAReturnHasItsMigration(t *testing.T) {
+	const step = "shop_web-pre-start-1"
+	for name, mode := range map[string]api.Mode{"service": api.ModeReplicated, "job": api.ModeReplicatedJob} {
+		stack := func(migration, web, worker string) change.Deploy {
+			d := migrating(migration, web, func(s *api.ServiceSpec) { s.Mode = mode })
+			d.Services = append(d.Services, service("worker", worker))
+			return d
+		}
+		t.Run(name+" has completed", func(t *testing.T) {
+			c := newCluster(t)
+			c.do(stack("job-1", "v1", "w1"))
+			c.do(atomically(stack("long", "v2", "bad")))
+			c.endLong(api.TaskComplete, "")
+			c.do(stack("long", "v2", "w2"))
+			equal(t, "runs", []string{"job-1", "long"}, c.runsOf(step))
+			equal(t, "tasks", []string{"shop_web v2", "shop_worker w2"}, c.running())
+		})
+		t.Run(name+" has failed", func(t *testing.T) {
+			c := newCluster(t)
+			c.do(stack("job-1", "v1", "w1"))
+			deploy := c.begin(atomically(stack("long", "v2", "bad")))
+			c.run(time.Minute)
+			c.endLong(api.TaskFailed, "exit code 1")
+			equal(t, "the note", "the whole stack is back at release 1; "+step+" has failed, and may be half done: exit code 1", deploy.await().Note)
+			c.do(stack("long", "v2", "w2"))
+			equal(t, "tasks while it runs again", []string{"shop_web v1", step + " long", "shop_worker w2"}, c.running())
+		})
 	}
 }

@@ -130,9 +130,40 @@ func (s stored) asReturnFrom(v *progress.View, failed stored, c progress.Change)
 	report.Parts = []api.OutcomePart{{Service: service, Phase: api.PhaseRolledBack, Cause: api.CauseReturned, Why: why}}
 	report.Reached = nil
 	if r, err := s.read(nil); err == nil { // an unreadable release only costs the note
-		report.Note = fmt.Sprint("the whole stack is back at release ", r.RollbackTo, staying(r.Stays))
+		report.Note = fmt.Sprint("the whole stack is back at release ", r.RollbackTo)
+		noteSteps(v, &report, r.Stays)
 	}
 	return report
+}
+
+// noteSteps says what has become of the steps that a return has not undone. One may still run, and fail yet.
+func noteSteps(v *progress.View, report *progress.Report, steps []string) {
+	var whole []string
+	var failures string
+	for _, name := range steps {
+		last := lastTask(v, name)
+		isCause := name == report.Parts[0].Service
+		if last != nil && last.Status.State == api.TaskFailed && !isCause {
+			why, _, _ := strings.Cut(last.Status.Message, "\n")
+			failures += "; " + name + " has failed, and may be half done: " + why
+			continue
+		}
+		whole = append(whole, name)
+		if last != nil && last.IsRunningMigration() {
+			report.Warnings = append(report.Warnings, "the rollback "+v.Snap.WaitsForMigration(last))
+		}
+	}
+	report.Note += staying(whole) + failures
+}
+
+// lastTask returns the newest task of a service, which may have been removed; nil if it has none.
+func lastTask(v *progress.View, service string) (last *api.Task) {
+	for _, t := range v.Snap.Tasks {
+		if t.ServiceName == service && (last == nil || t.CompareAge(last) > 0) {
+			last = t
+		}
+	}
+	return last
 }
 
 // inUse says which release each service of the stack runs.
