@@ -234,6 +234,10 @@ func TestEveryWaitTimesOut(t *testing.T) {
 		if name == "node demote" { // it has the new role, and still votes
 			f.Answers.Store(api.CallNodes.Path, api.NodeList{Nodes: []api.NodeEntry{{Node: api.Node{Hostname: "n1", Role: api.RoleWorker}, Voter: true}}})
 		}
+		if name == "node drain" {
+			drained := api.Node{Hostname: "n1", State: api.NodeReady, Availability: api.AvailabilityDrain, Info: api.NodeInfo{}.WithProtocol()}
+			f.Answers.Store(api.CallNodes.Path, api.NodeList{Nodes: []api.NodeEntry{{Node: drained, Leader: true}}})
+		}
 		if err := errors.Join(os.RemoveAll("bin/root@new"), os.RemoveAll("bin/root@n1")); err != nil {
 			t.Fatal(err)
 		}

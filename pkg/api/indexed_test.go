@@ -39,7 +39,7 @@ func TestResponsesWithAnIndexAreIndexed(t *testing.T) {
 		}
 	}
 	unindexed := slices.DeleteFunc(SortedKeys(hasField), func(name string) bool { return hasMethod[name] })
-	ofAState := []string{"Events", "Snapshot", "StackStatus", "StateUpdate", "Version"} // none answers a write
+	ofAState := []string{"Events", "Goal", "Snapshot", "StackStatus", "StateUpdate", "Version"} // none answers a write
 	if diff := cmp.Diff(ofAState, unindexed); diff != "" {
 		t.Errorf("types with an Index, but without SetIndex (-want +got):\n%s", diff)
 	}

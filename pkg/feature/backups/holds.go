@@ -67,6 +67,8 @@ func inTheWay(snap *api.Snapshot, t *api.Transfer) string {
 					name = n.Hostname
 				}
 				return fmt.Sprintf("waiting until the lost node %s has certainly stopped %s", name, snap.TaskName(task))
+			case api.AwaitsMigration(task.Reason):
+				return snap.TaskName(task) + " " + task.Reason
 			default:
 				return "stopping " + snap.TaskName(task)
 			}

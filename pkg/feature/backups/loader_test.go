@@ -66,6 +66,16 @@ func (c *cluster) loaderFail() {
 	c.settle()
 }
 
+func (c *cluster) failMigrations() {
+	for _, t := range c.snap().Tasks {
+		if next := *t; t.IsRunningMigration() {
+			next.Status.State = api.TaskFailed
+			c.commit([]api.Change{{Task: &next}}, nil)
+		}
+	}
+	c.settle()
+}
+
 func TestLoaderHasNoHooksAndNoOutside(t *testing.T) {
 	c := newCluster(t, loaderFile(`image: db, post_start: [{command: ./register.sh}], pre_stop: [{command: ./deregister.sh}]`))
 	if spec := c.loaderOnN1(); spec.Task.Hooks != nil || spec.Task.NetworkMode != api.NetworkNone {
@@ -88,6 +98,7 @@ func TestDumpIsLoadedByTheVersionThatOpensIt(t *testing.T) {
 				c.loaderCrash()
 			}
 			got := []string{c.loaderOnN1().Task.Image}
+			c.failMigrations() // a restore waits for them
 			c.until(api.TransferDone, request(api.TransferRestore, ""))
 			for _, task := range tasksWith(c.snap(), "shop_data", "n1") {
 				if task.ServiceName == "shop_db" {

@@ -111,7 +111,7 @@ func (s *apiSource) keysIn(owner string, expr ast.Expr, seen map[string]bool) (f
 // secrets, and keys of maps.
 var noKeys = []string{
 	"Encryption.Keys", "TunnelKey", "Node.Key", "HostNameFacts.Secret", "RouteCertificate.Secret", "DNSAccount.Secret", "ExternalAccount.Secret",
-	"HTTPRoute.Auth", "HTTPRoute.ForwardAuth", "ForwardAuth", "RiskKey", "Constraint.Key", "SuppliedCertificate.Secret",
+	"HTTPRoute.Auth", "HTTPRoute.ForwardAuth", "ForwardAuth", "RiskKey", "SlotKey", "Constraint.Key", "SuppliedCertificate.Secret",
 }
 
 // emptied has the procedures that empty the logins of registries in their responses. TestWhoSeesWhat in pkg/control checks that.

@@ -100,6 +100,17 @@ func TestReach(t *testing.T) {
 	}
 }
 
+// A global service lacks its task on a node that is down, although all its slots run.
+func TestGlobalServiceWarnsOfADeadNode(t *testing.T) {
+	cluster := &overview.Cluster{Nodes: []api.NodeEntry{{Node: api.Node{Hostname: "n3", State: api.NodeDown}}}}
+	for mode, want := range map[api.Mode]int{api.ModeReplicated: 0, api.ModeGlobal: 1} {
+		w := &stackWatch{last: &api.StackStatus{Services: []api.ServiceStatus{{Name: "agent", Mode: mode}}, Outcome: &api.Outcome{}}}
+		if got := w.doubtsIn(cluster).warnings; len(got) != want {
+			t.Errorf("%s: %q", mode, got)
+		}
+	}
+}
+
 func TestPrintPublishedAtOneAddress(t *testing.T) {
 	var out strings.Builder
 	port := api.Port{HostIP: netip.MustParseAddr("192.0.2.1"), Published: 80, Target: 8080, Protocol: api.TCP}

@@ -159,7 +159,7 @@ func (g Goal) notRolledBack(status *api.StackStatus) string {
 // afterReturn returns further lines about the services that do not run after the return of their stack.
 func afterReturn(status *api.StackStatus) (lines string) {
 	for _, part := range status.Outcome.Troubled {
-		lines += fmt.Sprintf("\nafter the rollback, %s does not run: %s", part.Service, indented(part.Why))
+		lines += fmt.Sprintf("\nafter the rollback, %s: %s: %s", part.Service, running(*statusOf(status, part.Service)), indented(part.Why))
 	}
 	return lines
 }

@@ -76,10 +76,10 @@ func (w *stackWatch) askCluster(cmd *cobra.Command, c *cli.Daemon) (*overview.Cl
 func (w *stackWatch) doubtsIn(cluster *overview.Cluster) doubts {
 	d := doubts{services: map[string]overview.Verdict{}, nodes: slices.Clone(w.last.Unawaited)}
 	d.nodes = append(d.nodes, api.SortedKeys(w.last.NetworkErrors)...)
-	isPublished := slices.ContainsFunc(w.last.Services, func(s api.ServiceStatus) bool { return len(s.Ports) > 0 })
+	usesAllNodes := slices.ContainsFunc(w.last.Services, func(s api.ServiceStatus) bool { return len(s.Ports) > 0 || s.Mode.Global() })
 	for _, p := range slices.Concat(overview.Problems(cluster), overview.Planned(cluster)) { // a node that reboots does not answer either
 		isCut := p.Code == api.ProblemPathBroken
-		if !isCut && (p.Code != api.ProblemNodeDown || !isPublished) {
+		if !isCut && (p.Code != api.ProblemNodeDown || !usesAllNodes) {
 			continue
 		}
 		d.nodes, d.all = append(d.nodes, p.Name), d.all || isCut

@@ -97,6 +97,7 @@ func isNoDeploy(s *api.Service) bool {
 type untold struct {
 	Subject
 	services []*api.Service // by name
+	paused   []*api.Service // in an aftermath: those of the stack whose update is still paused
 	returned api.Index      // of the leader's return from an atomic release; 0: none
 	isPast   bool
 }
@@ -122,6 +123,9 @@ func (p *planner) planDeploys(m Moment, past map[Subject]bool) {
 		}
 	}
 	for _, d := range api.Sorted(deploys) {
+		if d.stack != "" && p.isAftermath(d) {
+			d.paused = slices.DeleteFunc(find.Services(m.View.Snap, d.stack), func(s *api.Service) bool { return !s.Update.Paused() })
+		}
 		p.planDeploy(m, d)
 	}
 }
@@ -135,23 +139,25 @@ func (p *planner) isUntold(s *api.Service, isPast bool) bool {
 		return false
 	case !isKnown && p.Present.View.Snap.Services[s.ID] == nil:
 		return false // an earlier look may have seen its removal, and have forgotten that its deploy is old
-	case now.completes(was):
-		p.told.Deploys[s.ID] = now // its stack's deploy was reported as failed or rolled back meanwhile
+	case now.ends(was, api.RollbackRunning, api.RollbackComplete):
+		p.told.Deploys[s.ID] = now // the rollback was told while it ran
 		return false
 	}
 	return true
 }
 
-// completes reports whether d is the plain end of an update or a rollback that was running.
-func (d Deploy) completes(was Deploy) bool {
-	switch d.State {
-	case api.UpdateCompleted:
-		return was == Deploy{Version: d.Version, State: api.UpdateRunning}
-	case api.RollbackComplete:
-		return was == Deploy{Version: d.Version, State: api.RollbackRunning}
-	default:
-		return false
+// ends reports whether d is the version of was, and has gone from one state to another.
+func (d Deploy) ends(was Deploy, from, to api.UpdateState) bool {
+	return d.State == to && was == Deploy{Version: d.Version, State: from}
+}
+
+// isAftermath reports whether a deploy was told as failed, and its other updates have only come to their end since.
+// That is news if the deploy has succeeded after all.
+func (p *planner) isAftermath(d *untold) bool {
+	isNews := func(s *api.Service) bool {
+		return !deployOf(s).ends(p.told.Deploys[s.ID], api.UpdateRunning, api.UpdateCompleted)
 	}
+	return d.returned == 0 && !slices.ContainsFunc(d.services, isNews)
 }
 
 // change returns the deploy as the leader judges it.
@@ -170,6 +176,9 @@ func (d *untold) change() progress.Change {
 		if at.After(c.At) {
 			c.At = at
 		}
+	}
+	for _, s := range d.paused {
+		c.Services[s.Spec.Name] = cmp.Or(c.Services[s.Spec.Name], api.AimRuns)
 	}
 	return c
 }
@@ -192,9 +201,12 @@ func (p *planner) planDeploy(m Moment, d *untold) {
 		return
 	}
 	p.timers[d.String()] = Timer{}
-	items := p.badItems(&report)
-	if event == DeploySucceeded {
+	var items []Item
+	switch {
+	case event == DeploySucceeded:
 		items = goodItems(&report, d)
+	case !p.isAftermath(d):
+		items = p.badItems(&report)
 	}
 	for _, s := range d.services {
 		p.told.Deploys[s.ID] = deployOf(s)

@@ -385,6 +385,12 @@ func TestDeploys(t *testing.T) {
 			l.passes(service("web", 2, completed, true)).passes().see(5)
 			l.want("0 deploy-succeeded web", "5 deploy-succeeded web")
 		},
+		"a deploy that was told as failed succeeds after all": func(l *leader) {
+			l.told.Deploys = map[api.ServiceID]Deploy{"web": {Version: 2, State: running}}
+			l.has(service("web", 2, running, false)).see(5)
+			l.has(service("web", 2, completed, true)).see(5)
+			l.want("5 deploy-succeeded web")
+		},
 		"the loader of a dump is no deploy": func(l *leader) {
 			l.has(service(api.ScratchPrefix+"1", 1, "", true)).see(50)
 			l.want()
