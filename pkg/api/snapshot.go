@@ -195,7 +195,14 @@ func Sorted[K cmp.Ordered, V any](m map[K]V) []V {
 }
 
 // SortedKeys returns the keys of m in ascending order.
-func SortedKeys[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }
+func SortedKeys[K cmp.Ordered, V any](m map[K]V) []K {
+	keys := slices.Grow([]K(nil), len(m))
+	for k := range m {
+		keys = append(keys, k)
+	}
+	slices.Sort(keys)
+	return keys
+}
 
 // Managers returns the nodes with the manager role, sorted by ID.
 func (s *Snapshot) Managers() []*Node {

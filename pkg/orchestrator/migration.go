@@ -20,6 +20,7 @@ func (p *planner) findMigrations() {
 		if p.migrations[t.ServiceID] && !t.Migration && isActive(t) {
 			t.edit().Migration = true
 		}
+		p.isMigrating = p.isMigrating || t.IsRunningMigration()
 		svc := p.Snapshot.Services[t.ServiceID]
 		if svc == nil || !runsToItsEnd(t) {
 			continue
@@ -31,6 +32,14 @@ func (p *planner) findMigrations() {
 			p.neededBy[owner] = t
 		}
 	}
+}
+
+// waits is Input.Waits, which is costly. Only a dependency or a running migration can block a service.
+func (p *planner) waits(svc *api.Service) string {
+	if len(svc.Spec.DependsOn) == 0 && !p.isMigrating {
+		return ""
+	}
+	return p.Waits(svc)
 }
 
 // runsToItsEnd reports whether a task is a running migration that no user has stopped.

@@ -80,9 +80,10 @@ type planner struct {
 	sidecars   map[string][]*api.Service
 	shared     map[api.TaskID]bool // tasks whose network a sidecar's task still uses
 
-	migrations map[api.ServiceID]bool // see api.Snapshot.Migrations
-	neededBy   map[string]*task       // a running migration that depends on a service, by that service's name
-	stays      map[*task]*task        // the running migration for which a task is not stopped
+	migrations  map[api.ServiceID]bool // see api.Snapshot.Migrations
+	neededBy    map[string]*task       // a running migration that depends on a service, by that service's name
+	isMigrating bool                   // a migration runs
+	stays       map[*task]*task        // the running migration for which a task is not stopped
 
 	sharedVolumes api.SharedVolumes
 	awaited       map[api.TaskID]bool // tasks whose volume a pending task waits for
