@@ -21,7 +21,7 @@ type wait struct {
 // noteWaits sets the slots' waits where the old task stops first, and all of them if the update has
 // not begun.
 func (p *planner) noteWaits(svc *api.Service, slots []*slot) {
-	w := wait{why: p.waits(svc)}
+	w := wait{why: p.blockers(svc)}
 	if w.why == "" {
 		return
 	}

@@ -34,8 +34,8 @@ func (p *planner) findMigrations() {
 	}
 }
 
-// waits is Input.Waits, which is costly. Only a dependency or a running migration can block a service.
-func (p *planner) waits(svc *api.Service) string {
+// blockers is Input.Waits, which is costly. Only a dependency or a running migration can block a service.
+func (p *planner) blockers(svc *api.Service) string {
 	if len(svc.Spec.DependsOn) == 0 && !p.isMigrating {
 		return ""
 	}

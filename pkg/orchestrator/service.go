@@ -110,7 +110,7 @@ func (p *planner) adopt(svc *api.Service, tasks []*task) {
 		if !isOutdated(svc, t) || !active && t.Status.State != api.TaskComplete || !ofMode(svc, t.SlotKey()) || !t.Spec.Same(svc.Spec.Task) {
 			continue
 		}
-		if t.Status.State == api.TaskPending && (updatePaused(svc) || p.waits(svc) != "") {
+		if t.Status.State == api.TaskPending && (updatePaused(svc) || p.blockers(svc) != "") {
 			continue // see hold: it would wait, or be deleted
 		}
 		if !active && slices.ContainsFunc(tasks, func(o *task) bool { return o.SlotKey() == t.SlotKey() && o.CompareAge(t.Task) > 0 }) {

@@ -79,7 +79,7 @@ func updatePaused(svc *api.Service) bool { return svc.Update.Paused() && !svc.Up
 // blocked reports whether no task of the current spec has had a node, and the first one would wait for
 // a dependency.
 func (p *planner) blocked(svc *api.Service, slots []*slot) bool {
-	return svc.Update != nil && !begun(svc, slots) && p.waits(svc) != ""
+	return svc.Update != nil && !begun(svc, slots) && p.blockers(svc) != ""
 }
 
 // begun reports whether a task of the current spec has had a node.
