@@ -63,6 +63,7 @@ const (
 	CauseDependency Cause = "dependency" // it waits for a service that does not run
 	CauseSingleton  Cause = "singleton"  // its old version allows no further replica
 	CauseReplaced   Cause = "replaced"   // a later change has given it another spec
+	CauseStopped    Cause = "stopped"    // it was scaled to 0 before its version had worked
 	CauseRemoved    Cause = "removed"
 )
 

@@ -27,6 +27,7 @@ type facts struct {
 	// View.factsOf adds these.
 	dependsOn   []api.Dependency
 	passesDeps  bool      // the change was made with --no-deps
+	wasStopped  bool      // a user has scaled it to 0 since it got its version
 	isBlocked   bool      // its next task waits for a dependency
 	awaiting    []string  // the services that wait for it to complete; set only if a task runs or has failed for good
 	passed      int       // slots without a node that the running update passes; 0 if it waits for one
@@ -48,6 +49,7 @@ func (v *View) factsOf(name string) *facts {
 	}
 	f := v.count(svc)
 	f.dependsOn = svc.Spec.DependsOn
+	f.wasStopped = wasStopped(svc)
 	f.passesDeps = svc.NoDeps
 	f.deadline = svc.Spec.Deadline()
 	f.isBlocked = api.ReasonOf(f.Reason) == api.ReasonWaiting && v.waits(svc) != ""
@@ -62,6 +64,14 @@ func (v *View) factsOf(name string) *facts {
 	}
 	v.facts[name] = f
 	return f
+}
+
+func wasStopped(svc *api.Service) bool {
+	versionSince := svc.CreatedAt
+	if svc.Update != nil {
+		versionSince = svc.Update.StartedAt
+	}
+	return svc.Spec.Mode == api.ModeReplicated && svc.Spec.Replicas == 0 && svc.UpdatedAt.After(versionSince)
 }
 
 func (v *View) noteTimes(f *facts, svc *api.Service) {

@@ -99,8 +99,8 @@ func (j *judge) endsAtCanary(f *facts) bool {
 // isUndone reports whether a service's update has turned into a rollback after the change. The state of an earlier
 // rollback stays with the service.
 func (j *judge) isUndone(f *facts) bool {
-	u := f.Update
-	if !u.IsRollback() || j.Services[f.Name] == api.AimRepaired {
+	u, aim := f.Update, j.Services[f.Name]
+	if !u.IsRollback() || aim == api.AimRepaired || aim == api.AimScaled {
 		return false
 	}
 	return f.SpecVersion > j.Index || (u.Undoes != 0 && u.Undoes >= j.Index)
@@ -153,6 +153,8 @@ func (j *judge) decide(name string) part {
 		return undone
 	case wantsSpec(aim) && j.isReplaced(f):
 		return ended(api.PhaseReplaced, api.CauseReplaced, "a later deploy or update has replaced this change")
+	case f.wasStopped && j.hasBrought(f): // without tasks, nothing shows that the version works
+		return ended(api.PhaseReplaced, api.CauseStopped, "it was scaled to 0 before its new version had worked")
 	}
 	p := j.ofTasks(f)
 	isHeldUp := p.Phase == api.PhaseUnderWay && f.Reason != "" && !j.isMoving

@@ -89,6 +89,7 @@ func TestOneService(t *testing.T) {
 		"no recovery after a repair":      {repaired, aMinute, facts{ServiceStatus: status{Failures: 5}}, "failed, crashes"},
 		"a repair beside a paused update": {repaired, 0, facts{ServiceStatus: status{Update: paused}, isOnHold: true, isSteady: true}, "done"},
 		"a repair of a held singleton":    {repaired, 0, facts{ServiceStatus: status{Update: paused, Running: 1}, isOnHold: true, isHeldAtOne: true}, "done"},
+		"a scale beside a rollback":       {scaled, 0, facts{ServiceStatus: status{SpecVersion: 8, Converged: true, Update: update(api.RollbackComplete)}}, "done"},
 		"a repair after a rollback":       {repaired, 0, facts{ServiceStatus: status{SpecVersion: 8, Converged: true, Update: update(api.RollbackComplete)}}, "done"},
 	} {
 		tt.web.Name = "web"

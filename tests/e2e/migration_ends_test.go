@@ -43,7 +43,9 @@ func testCancelledDeploy(t *testing.T, c *cluster, stack, file string) {
 		d.env = append(d.env, fmt.Sprint("V=", version))
 		return d.do(t, words, append([]string{"deploy", stack}, flags...)...)
 	}
-	release := func(version int) { mustDo(t, os.WriteFile(filepath.Join(d.dir, fmt.Sprint("go-", version)), nil, 0o644)) }
+	release := func(version int) {
+		mustDo(t, os.WriteFile(filepath.Join(d.dir, fmt.Sprint("go-", version)), nil, 0o644))
+	}
 	awaitJournal := func(want string) {
 		t.Helper()
 		await(t, patience, "the journal", func() error {

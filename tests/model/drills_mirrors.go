@@ -45,6 +45,7 @@ var mirrorDrills = []drill{
 		deploy := d.deployText(file("2"))
 		d.mustSucceed(deploy)
 		d.mustSay(deploy, "only its daemon is away; "+mirror.Second.Hostname+" has a current copy")
+		d.machineOf(mirror.Primary.Node).startDaemon()
 	}},
 	{name: "a drained node stays drained", mirrors: true, managers: 3, run: func(d drilling) {
 		first := d.openFreeMirror()

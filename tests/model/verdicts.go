@@ -124,7 +124,7 @@ var (
 	// noOutcome matches the words of a command that has ended before its release.
 	noOutcome = regexp.MustCompile(`the cluster continues|the canary gets|no longer has this change`)
 	// isVerdict matches the words of a failure that the leader has found.
-	isVerdict = regexp.MustCompile(`does not run:|is paused:|was rolled back:|has replaced this change| failed: |as soon as a node is suitable|\(the cluster keeps waiting`)
+	isVerdict = regexp.MustCompile(`does not run:|is paused:|was rolled back:|has replaced this change|scaled to 0 before| failed: |as soon as a node is suitable|\(the cluster keeps waiting`)
 )
 
 // noteCommand gives a release its command, and compares a failure with the containers.
@@ -203,7 +203,7 @@ func (a *answers) outcomesFor() []api.ReleaseOutcome {
 	switch words := a.command.stderr; {
 	case a.command.succeeded():
 		return []api.ReleaseOutcome{api.ReleaseSucceeded}
-	case strings.Contains(words, "has replaced this change"):
+	case strings.Contains(words, "has replaced this change"), strings.Contains(words, "scaled to 0 before"):
 		return []api.ReleaseOutcome{api.ReleaseSuperseded, api.ReleaseRolledBack}
 	case strings.Contains(words, "was rolled back:"), strings.Contains(words, "the rollback is paused:"):
 		return []api.ReleaseOutcome{api.ReleaseRolledBack, api.ReleaseFailed}

@@ -14,14 +14,21 @@ import (
 // judge returns the outcome of a change that a command or a notification follows. If the change is a release, the
 // outcome is that release's.
 func judge(v *progress.View, c progress.Change) progress.Report {
+	isOfServices := !c.Deploy && !c.Follows
+	if isOfServices {
+		c.Stack = stackOf(v, c)
+	}
 	h, at := releaseOf(v.Snap, c)
-	if at < 0 {
+	if at < 0 || (isOfServices && !h[at].isContinuedBy(v, c)) {
 		return progress.Of(v, c)
 	}
 	if back := slices.IndexFunc(h, func(s stored) bool { return s.returnsFrom() == h[at].number() }); back >= 0 {
 		return h[back].asReturnFrom(v, h[at], c)
 	}
-	report := progress.Of(v, h[at].completing(v, c))
+	if !isOfServices {
+		c = h[at].completing(v, c)
+	}
+	report := progress.Of(v, c)
 	h.noteAtomic(v, h[at], &report)
 	hasEnded := report.Phase != api.PhaseUnderWay && !report.Busy
 	if hasEnded && !report.Phase.Reached() && !c.Follows {
@@ -30,10 +37,27 @@ func judge(v *progress.View, c progress.Change) progress.Report {
 	return report
 }
 
+// stackOf returns the stack of the only service of a change; "" if there is none.
+func stackOf(v *progress.View, c progress.Change) string {
+	for name := range c.Services {
+		if svc := v.Service(name); svc != nil && len(c.Services) == 1 {
+			return svc.Stack
+		}
+	}
+	return ""
+}
+
+// isContinuedBy reports whether a command goes on with an atomic release, as the promotion of its canary does. The
+// command's failure is then the release's, and the stack returns.
+func (s stored) isContinuedBy(v *progress.View, c progress.Change) bool {
+	goesOn := func(name string) bool { return c.Services[name] == api.AimRuns }
+	return s.isAtomic() && s.outcome() != api.ReleaseSucceeded && slices.ContainsFunc(s.answersFor(v), goesOn)
+}
+
 // releaseOf returns the history of a change's stack, and the place of the change's release; -1 if it has none. A deploy
 // that has changed nothing shares the release before it. Whoever follows a stack is at its last release.
 func releaseOf(snap *api.Snapshot, c progress.Change) (h history, at int) {
-	if c.Stack == "" || (!c.Deploy && !c.Follows) {
+	if c.Stack == "" {
 		return nil, -1
 	}
 	h = historyIn(snap, c.Stack)

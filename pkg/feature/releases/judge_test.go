@@ -130,6 +130,28 @@ func TestCommandAndHistoryAgree(t *testing.T) {
 			equal(c.t, "the first", "done, succeeded", first.ends(2))
 			equal(c.t, "the second", "failed, failed", second.ends(3))
 		},
+		"a service is scaled to 0 during its update": func(c *cluster) {
+			first := c.begin(deploy(db, web("slow")))
+			c.start(change.Scale{ScaleRequest: &api.ScaleRequest{Replicas: map[string]int{"shop_web": 0}}})
+			equal(c.t, "the deploy", "replaced, superseded", first.ends(2))
+		},
+		"a failed service is scaled to 0": func(c *cluster) {
+			equal(c.t, "the deploy", "failed, failed", c.begin(deploy(db, web("bad"))).ends(2))
+			c.do(change.Scale{ScaleRequest: &api.ScaleRequest{Replicas: map[string]int{"shop_web": 0}}})
+			equal(c.t, "the release", api.ReleaseFailed, must(List(c.snap()))[1].Outcome)
+		},
+		"a deploy asks for no replica": func(c *cluster) {
+			none := web("web:2")
+			none.Replicas = 0
+			equal(c.t, "the deploy", "done, succeeded", c.begin(deploy(db, none)).ends(2))
+		},
+		"an atomic release fails after its resume": func(c *cluster) {
+			c.start(atomically(deploy(db, web("bad"))))
+			c.start(change.Steer{SteerRequest: &api.SteerRequest{Service: "shop_web", Action: api.SteerPause}})
+			c.start(resume("shop_web"))
+			goal := api.Goal{Index: c.snap().Index, Services: map[string]api.Aim{"shop_web": api.AimRuns}}
+			equal(c.t, "the resume", "the whole stack is back at release 1", command{c, progress.Change{Goal: goal, At: c.now}}.await().Note)
+		},
 		"an update is rolled back": func(c *cluster) {
 			bad := web("bad")
 			bad.Update.FailureAction = api.FailureRollback

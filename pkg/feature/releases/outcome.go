@@ -83,6 +83,7 @@ type verdict struct {
 var outcomes = map[api.Phase]api.ReleaseOutcome{
 	api.PhaseDone:       api.ReleaseSucceeded,
 	api.PhaseIncomplete: api.ReleaseIncomplete,
+	api.PhaseReplaced:   api.ReleaseSuperseded,
 	api.PhaseFailed:     api.ReleaseFailed,
 	api.PhaseRolledBack: api.ReleaseRolledBack,
 }
@@ -104,7 +105,11 @@ func (s stored) judged(v *progress.View) (_ stored, again time.Time) {
 func (s stored) recording(v *progress.View, report *progress.Report) stored {
 	next := s.verdictOn(v, report)
 	isSame := next.outcome == s.outcome() && next.isSkipped == s.isSkipped() && next.untried == s.Labels[labelUntried]
-	if next.outcome == "" || isSame || s.hasOutlived(report) {
+	isLate := next.outcome == api.ReleaseSuperseded && s.outcome() != api.ReleaseRunning
+	if next.outcome == "" || isSame {
+		return s
+	}
+	if isLate || s.hasOutlived(report) {
 		return s
 	}
 	return s.with(next)

@@ -197,7 +197,7 @@ func (p *planner) planDeploy(m Moment, d *untold) {
 			return
 		}
 	}
-	if event == "" {
+	if event == "" && report.Phase != api.PhaseReplaced {
 		return
 	}
 	p.timers[d.String()] = Timer{}
@@ -205,7 +205,7 @@ func (p *planner) planDeploy(m Moment, d *untold) {
 	switch {
 	case event == DeploySucceeded:
 		items = goodItems(&report, d)
-	case !p.isAftermath(d):
+	case event != "" && !p.isAftermath(d):
 		items = p.badItems(&report)
 	}
 	for _, s := range d.services {
