@@ -167,7 +167,8 @@ func (f *facts) inAnyVersion(aim api.Aim) *facts {
 		return f
 	}
 	steady := *f
-	steady.Converged = f.isSteady || (aim == api.AimRepaired && f.isHeldAtOne && f.Failures == 0)
+	runsAlone := f.isHeldAtOne && f.Failures == 0 // that is all that a repair can reach
+	steady.Converged = f.isSteady || (aim == api.AimRepaired && runsAlone)
 	steady.isInPlace = steady.Converged
 	steady.isBlocked = false
 	steady.Update = nil

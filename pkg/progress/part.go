@@ -93,7 +93,10 @@ func (j *judge) moves(f *facts) bool {
 // time only if it has started the update.
 func (j *judge) endsAtCanary(f *facts) bool {
 	c := f.Canary
-	return c != nil && c.Serves && (j.Services[f.Name] != api.AimChanged || c.Wait == 0)
+	if c == nil || !c.Serves {
+		return false
+	}
+	return j.Services[f.Name] != api.AimChanged || c.Wait == 0
 }
 
 // isUndone reports whether a service's update has turned into a rollback after the change. The state of an earlier

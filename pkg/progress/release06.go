@@ -48,7 +48,9 @@ func (w *Watch06) Of(status *api.StackStatus, now time.Time) Report {
 		}
 		c.addSteps(s.Name, s.Update, needs)
 		aim, isNamed := c.Services[s.Name]
-		isRouted = isRouted || (isNamed && aim != api.AimRepaired && !s.Unrouted)
+		if isNamed && aim != api.AimRepaired && !s.Unrouted {
+			isRouted = true
+		}
 	}
 	for name := range known {
 		if _, isNamed := c.Services[name]; isRouted && api.IsAdded(name) && !isNamed {

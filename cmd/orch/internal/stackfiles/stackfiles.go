@@ -53,6 +53,9 @@ func (s *Flags) DefineFiles(cmd *cobra.Command) {
 // Load reads the compose files into a request, and prints their warnings. args may contain the
 // stack's name.
 func (s *Flags) Load(cmd *cobra.Command, args []string) (*api.DeployRequest, *compose.Project, error) {
+	if slices.Contains(args, "") { // as from a variable that is not set; the default name may be another stack's
+		return nil, nil, errors.New("the stack's name is empty: give a name, or leave the argument out for that of the compose file")
+	}
 	in, err := s.read(cmd)
 	if err != nil {
 		return nil, nil, err

@@ -15,3 +15,9 @@ func TestNames(t *testing.T) {
 		t.Errorf("from the flag: %q, %v", got, err)
 	}
 }
+
+func TestEmptyNameIsRefused(t *testing.T) {
+	if _, _, err := new(Flags).Load(nil, []string{""}); err == nil {
+		t.Error("an empty name stands for the directory's")
+	}
+}
