@@ -146,11 +146,13 @@ func (b *inbox) witness(before, after *api.Snapshot) {
 func (b *inbox) earn(old, svc *api.Service) {
 	was, is := cmp.Or(old.Update, &api.UpdateStatus{}), cmp.Or(svc.Update, &api.UpdateStatus{})
 	deployed := old.SpecVersion != svc.SpecVersion || is.Running() && !was.Running() || svc.Spec.Mode.Job() && !reflect.DeepEqual(old.Spec, svc.Spec)
+	isAnotherRollback := !was.IsRollback() || was.Undoes != is.Undoes
+	endsPause := was.Paused() && !is.Paused() // a target that has heard of the pause hears of the end
 	for event, happened := range map[news.Event]bool{
 		news.DeploySucceeded:  deployed,
 		news.DeployFailed:     deployed,
 		news.DeployPaused:     is.Paused() && (deployed || was.State != is.State),
-		news.DeployRolledBack: is.IsRollback() && (deployed || !was.IsRollback() || was.Undoes != is.Undoes),
+		news.DeployRolledBack: is.IsRollback() && (deployed || isAnotherRollback || endsPause),
 	} {
 		if happened {
 			b.earned[deployEvent{svc.Spec.Name, event}]++

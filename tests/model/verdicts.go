@@ -35,6 +35,7 @@ type answers struct {
 	overtakenAt time.Time
 	previous    *answers
 	index       api.Index
+	isNews      bool // it gives a service new tasks; nobody is told of other releases
 }
 
 // lookTime covers the leader's next look at the cluster for notifications.
@@ -70,7 +71,7 @@ func (v *verdicts) follow(before, after *api.Snapshot, _ []byte) {
 	}
 	for _, f := range api.Sorted(after.Files) {
 		if f.Class == api.ClassRelease && f != before.Files[f.ID] {
-			v.noteRelease(f)
+			v.noteRelease(f, after)
 		}
 	}
 	queue, err := queueRecords.Get(after, ops)
@@ -82,7 +83,7 @@ func (v *verdicts) follow(before, after *api.Snapshot, _ []byte) {
 	}
 }
 
-func (v *verdicts) noteRelease(f *api.File) {
+func (v *verdicts) noteRelease(f *api.File, after *api.Snapshot) {
 	list, err := releases.List(&api.Snapshot{Files: map[api.FileID]*api.File{f.ID: f}})
 	must(err)
 	if len(list) == 0 { // the copy of a secret
@@ -94,6 +95,7 @@ func (v *verdicts) noteRelease(f *api.File) {
 	}
 	if a == nil || a.release.Number != r.Number {
 		a = &answers{previous: v.last[r.Stack], index: f.Meta.Created}
+		a.isNews = slices.ContainsFunc(api.Sorted(after.Services), func(svc *api.Service) bool { return svc.SpecVersion == a.index })
 		if a.previous != nil && r.ReturnsFrom == 0 && a.previous.overtakenAt.IsZero() {
 			a.previous.overtakenAt = time.Now()
 		}
@@ -239,7 +241,10 @@ func (a *answers) newsDiffer() string {
 		agreeing = append(agreeing, news.DeployRolledBack)
 	}
 	hasEnded := len(agreeing) > 0
-	if len(a.events) == 0 || !hasEnded || slices.ContainsFunc(a.events, func(e news.Event) bool { return slices.Contains(agreeing, e) }) {
+	if !a.isNews || len(a.events) == 0 {
+		return ""
+	}
+	if !hasEnded || slices.ContainsFunc(a.events, func(e news.Event) bool { return slices.Contains(agreeing, e) }) {
 		return ""
 	}
 	return "the target " + ops + " gets only " + joined(a.events) + " for the outcomes " + joined(a.outcomes)
