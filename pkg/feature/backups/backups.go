@@ -36,8 +36,10 @@ func New(cfg Config) feature.Feature {
 		return &server{Manager: m, cfg: cfg, worker: worker, activity: shared}
 	}
 	return feature.Feature{
-		Name:         "backups",
-		Check:        func(p *change.Plan) error { return cmp.Or(checkPolicies(p), checkEmptyStarts(p), checkIsolation(p)) },
+		Name: "backups",
+		Check: func(p *change.Plan) error {
+			return cmp.Or(checkPolicies(p), checkEmptyStarts(p), checkIsolation(p), checkScratch(p))
+		},
 		Plan:         planHolds,
 		Problems:     problems,
 		Gauges:       gauges,
