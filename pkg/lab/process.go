@@ -189,7 +189,7 @@ func (l *Lab) SetMaxFlows(n int) { l.options.MaxFlows = n }
 // outlives this process.
 func (l *Lab) startDaemon(ctx context.Context, n *Node) error {
 	for _, dir := range []string{n.StateDir, n.RunDir, filepath.Dir(n.PinDir)} {
-		if err := os.MkdirAll(dir, 0o700); err != nil {
+		if err := makeDir(dir); err != nil {
 			return fmt.Errorf("make directory: %w", err)
 		}
 	}

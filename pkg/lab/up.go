@@ -33,11 +33,20 @@ type record struct {
 
 func recordPath(name string) string { return filepath.Join(stateRoot, name, "lab.json") }
 
+// makeDir creates a directory below one of roots. The last other lab may remove that root at the same moment.
+func makeDir(dir string) error {
+	err := os.MkdirAll(dir, 0o700)
+	if errors.Is(err, os.ErrNotExist) {
+		return os.MkdirAll(dir, 0o700)
+	}
+	return err
+}
+
 func (r record) write() error {
 	path := recordPath(r.Options.Name)
 	data, err := json.MarshalIndent(r, "", "  ")
 	if err == nil {
-		err = os.MkdirAll(filepath.Dir(path), 0o700)
+		err = makeDir(filepath.Dir(path))
 	}
 	if err == nil {
 		err = atomicfile.Write(path, append(data, '\n'), atomicfile.Options{})
