@@ -114,6 +114,7 @@ func (w *world) newInbox(name string, created api.Index, snap *api.Snapshot) *in
 	for _, svc := range snap.Services {
 		if svc.Update.Running() || svc.Update.Paused() {
 			box.earn(&api.Service{}, svc)
+			box.releases[svc.Stack] = 1 // its end is news
 		}
 	}
 	return box

@@ -206,7 +206,8 @@ func (a *answers) outcomesFor() []api.ReleaseOutcome {
 	case a.command.succeeded():
 		return []api.ReleaseOutcome{api.ReleaseSucceeded}
 	case strings.Contains(words, "has replaced this change"), strings.Contains(words, "scaled to 0 before"):
-		return []api.ReleaseOutcome{api.ReleaseSuperseded, api.ReleaseRolledBack}
+		// A command that has had to reconnect counts its patience anew, so the release may have ended first.
+		return []api.ReleaseOutcome{api.ReleaseSuperseded, api.ReleaseRolledBack, api.ReleaseIncomplete, api.ReleaseFailed}
 	case strings.Contains(words, "was rolled back:"), strings.Contains(words, "the rollback is paused:"):
 		return []api.ReleaseOutcome{api.ReleaseRolledBack, api.ReleaseFailed}
 	case strings.Contains(words, "is paused: "+api.ReasonRequested.Text()):
