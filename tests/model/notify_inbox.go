@@ -140,6 +140,12 @@ func (b *inbox) witness(before, after *api.Snapshot) {
 		if old.SpecVersion != svc.SpecVersion && svc.Spec.OnAddressChange == nil { // each run of a hook has a version
 			b.owed[svc.Spec.Name] = []news.Event{}
 		}
+		if old.Spec.Replicas > 0 && svc.Spec.Replicas == 0 && old.SpecVersion == svc.SpecVersion { // its deploy is superseded
+			maps.DeleteFunc(b.owed, func(name string, heard []news.Event) bool {
+				other := after.ServiceByName(name)
+				return len(heard) == 0 && other != nil && other.Stack == svc.Stack
+			})
+		}
 	}
 }
 
