@@ -19,8 +19,11 @@ func judge(v *progress.View, c progress.Change) progress.Report {
 		c.Stack = stackOf(v, c)
 	}
 	h, at := releaseOf(v.Snap, c)
-	if at < 0 || (isOfServices && !h[at].isContinuedBy(v, c)) {
+	if at < 0 {
 		return progress.Of(v, c)
+	}
+	if isOfServices && !h[at].isContinuedBy(v, c) {
+		return progress.Of(v, h.withRestarts(at, c))
 	}
 	if back := slices.IndexFunc(h, func(s stored) bool { return s.returnsFrom() == h[at].number() }); back >= 0 {
 		return h[back].asReturnFrom(v, h[at], c)
@@ -28,13 +31,21 @@ func judge(v *progress.View, c progress.Change) progress.Report {
 	if !isOfServices {
 		c = h[at].completing(v, c)
 	}
-	report := progress.Of(v, c)
+	report := progress.Of(v, h.withRestarts(at, c))
 	h.noteAtomic(v, h[at], &report)
 	hasEnded := report.Phase != api.PhaseUnderWay && !report.Busy
 	if hasEnded && !report.Phase.Reached() && !c.Follows {
 		report.Releases = h.inUse(v)
 	}
 	return report
+}
+
+// withRestarts lets the change that has made a release follow later restarts, as the history does. Any other change of
+// its tasks ends the release.
+func (h history) withRestarts(at int, c progress.Change) progress.Change {
+	s := h[at]
+	c.Follows = c.Follows || (s.Meta.Created == c.Index && h.isOpen(s))
+	return c
 }
 
 // stackOf returns the stack of the only service of a change; "" if there is none.

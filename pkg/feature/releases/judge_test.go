@@ -152,6 +152,11 @@ func TestCommandAndHistoryAgree(t *testing.T) {
 			goal := api.Goal{Index: c.snap().Index, Services: map[string]api.Aim{"shop_web": api.AimRuns}}
 			equal(c.t, "the resume", "the whole stack is back at release 1", command{c, progress.Change{Goal: goal, At: c.now}}.await().Note)
 		},
+		"a service is restarted during its update": func(c *cluster) {
+			first := c.begin(deploy(db, web("web:2")))
+			c.start(change.Restart{RestartRequest: &api.RestartRequest{Names: []string{"shop_web"}}})
+			equal(c.t, "the deploy", "done, succeeded", first.ends(2))
+		},
 		"an update is rolled back": func(c *cluster) {
 			bad := web("bad")
 			bad.Update.FailureAction = api.FailureRollback
