@@ -162,6 +162,11 @@ func TestCommandAndHistoryAgree(t *testing.T) {
 			bad.Update.FailureAction = api.FailureRollback
 			equal(c.t, "the deploy", "rolled-back, rolled back", c.begin(deploy(db, bad)).ends(2))
 		},
+		"a user rolls back one of its services": func(c *cluster) {
+			first := c.begin(deploy(service("db", "db:2"), web("slow")))
+			c.start(change.Steer{SteerRequest: &api.SteerRequest{Service: "shop_web", Action: api.SteerRollback}})
+			equal(c.t, "the deploy", "rolled-back, rolled back", first.ends(2))
+		},
 		"an unchanged dependency stays unhealthy": func(c *cluster) {
 			c.do(deploy(db, needing(web("web:1"), "db", api.DependencyHealthy)))
 			sick := *find.Tasks(c.snap(), c.snap().ServiceByName("shop_db").ID)[0]

@@ -143,7 +143,7 @@ func extend(p *change.Plan, e *encoder, r *api.Release) ([]api.Change, error) {
 	if e.load(p.After()); len(e.services) == 0 {
 		return h.removal(), nil
 	}
-	if slices.ContainsFunc(p.Outcomes, func(o change.Outcome) bool { return o.Action == api.ActionRollingBack }) {
+	if rollsBackService(p) {
 		r.RollbackTo, _ = h.newest(func(specs []api.ServiceSpec) bool { return slices.EqualFunc(specs, e.services, sameVersion) })
 		noteRejected(p, h, r)
 	}
@@ -179,6 +179,10 @@ func extend(p *change.Plan, e *encoder, r *api.Release) ([]api.Change, error) {
 	}
 	next = next.answering(p, changed, unproven)
 	return slices.Concat(changes, []api.Change{{File: next.undoing(undone).File}}, expired.removal()), nil
+}
+
+func rollsBackService(p *change.Plan) bool {
+	return slices.ContainsFunc(p.Outcomes, func(o change.Outcome) bool { return o.Action == api.ActionRollingBack })
 }
 
 // changedServices returns the names of the stack's services that the plan creates, or gives another spec.
@@ -252,7 +256,7 @@ func (s stored) closed(before *progress.View, p *change.Plan, next *api.Release)
 	switch {
 	case s.outcome() != api.ReleaseRunning, !slices.ContainsFunc(s.answersFor(before), isReplaced):
 		return s
-	case next.RollbackTo != 0:
+	case next.RollbackTo != 0, rollsBackService(p):
 		return s.with(verdict{outcome: api.ReleaseRolledBack, why: api.ReasonRequested.Text()})
 	}
 	return s.with(verdict{outcome: api.ReleaseSuperseded})
