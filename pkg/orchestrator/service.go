@@ -113,6 +113,9 @@ func (p *planner) adopt(svc *api.Service, tasks []*task) {
 		if t.Status.State == api.TaskPending && (updatePaused(svc) || p.blockers(svc) != "") {
 			continue // see hold: it would wait, or be deleted
 		}
+		if p.maybeCrashing(svc, t, tasks) && p.blockers(svc) != "" {
+			continue // the update would not wait for its dependency, and fail for lack of it
+		}
 		if !active && slices.ContainsFunc(tasks, func(o *task) bool { return o.SlotKey() == t.SlotKey() && o.CompareAge(t.Task) > 0 }) {
 			continue // a task of another spec followed
 		}
@@ -121,6 +124,15 @@ func (p *planner) adopt(svc *api.Service, tasks []*task) {
 			e.Spec, e.SpecVersion = svc.Spec.Task, svc.SpecVersion
 		}
 	}
+}
+
+// maybeCrashing reports whether a task follows a failed one, and has yet to outlive its monitoring.
+func (p *planner) maybeCrashing(svc *api.Service, t *task, tasks []*task) bool {
+	isProven := !t.WorksSince().IsZero() && p.Now.Sub(t.WorksSince()) > svc.Rules().Monitor
+	if isProven || t.Status.State.Terminal() {
+		return false
+	}
+	return slices.ContainsFunc(tasks, func(o *task) bool { return o.SlotKey() == t.SlotKey() && o.Status.State == api.TaskFailed })
 }
 
 // withoutPast removes the ports of versions without tasks from Service.Past. It returns the service

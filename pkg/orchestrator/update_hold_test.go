@@ -261,3 +261,40 @@ func TestHoldHandsOverVolume(t *testing.T) {
 		t.Errorf("tasks of migrate and web (-want +got):\n%s", diff)
 	}
 }
+
+// The tasks of web have exited for lack of their database. One deploy mends that, and brings back their version.
+func TestUpdateAdoptsNoCrashingTaskBeforeItsDependency(t *testing.T) {
+	c := newCluster(2)
+	deploy := func(db, web string) {
+		c.service("db", func(s *api.ServiceSpec) { s.Task.Image = db })
+		c.service("web", func(s *api.ServiceSpec) {
+			s.Task.Image, s.Update.Monitor = web, api.DefaultMonitor
+			s.DependsOn = []api.Dependency{{Service: "blog_db", Condition: api.DependencyHealthy}}
+		})
+	}
+	deploy("v1", "v1")
+	c.settle(func() {})
+	c.kill("web")
+	for len(c.running("web")) == 0 {
+		c.step()
+		c.ackAll()
+		for _, task := range api.Sorted(c.snap.Tasks) {
+			if status, isNews := c.next(task); isNews {
+				c.report(task.ID, status)
+			}
+		}
+	}
+	deploy("v1", "v2")
+	deploy("v2", "v1")
+	c.step()
+	c.now = c.now.Add(time.Second)
+	c.kill("web")
+	c.step()
+	if u := c.snap.Services["web"].Update; !u.Running() {
+		t.Fatalf("the update is %s: %s", u.State, u.Message)
+	}
+	c.settle(func() {})
+	if u := c.snap.Services["web"].Update; u.State != api.UpdateCompleted || u.Message != "" {
+		t.Errorf("the update is %s: %s", u.State, u.Message)
+	}
+}
