@@ -36,9 +36,9 @@ func (s *step) remedy(p overview.Problem) {
 	case api.ProblemBackupFailed, api.ProblemBackupOverdue:
 		s.fixBackup(p.Name)
 		s.obey(p, commands...)
-	case api.ProblemVolumeLost:
+	case api.ProblemVolumeLost, api.ProblemVolumeOutdated:
 		s.goOnWithout(p, commands[0])
-	case api.ProblemNotifyFailed, api.ProblemVolumeOutdated, api.ProblemTransferStuck, api.ProblemMirrorDown, api.ProblemRebootUnfinished:
+	case api.ProblemNotifyFailed, api.ProblemTransferStuck, api.ProblemMirrorDown, api.ProblemRebootUnfinished:
 		s.obey(p, commands[:min(1, len(commands))]...) // the others are alternatives
 	case api.ProblemMirrorSingle:
 		s.addCapacity()
@@ -57,7 +57,7 @@ func isUsersChoice(lines []string) bool {
 	return slices.ContainsFunc([]string{"service rollback ", "service resume ", "restart "}, startsWith)
 }
 
-// goOnWithout follows the advice for a lost volume. If the volume's services suit no node or cannot load a dump, the
+// goOnWithout follows the first advice for a lost or outdated volume. If the volume's services suit no node or cannot load a dump, the
 // command fails. The operator then fixes these services, and follows the new advice.
 func (s *step) goOnWithout(p overview.Problem, lines []string) {
 	secondProblem := false

@@ -224,7 +224,7 @@ func (b *inbox) hearBroken(m *news.Message) {
 		if len(b.broken[object]) > 0 && !slices.ContainsFunc(slices.Concat(b.broken[object], b.mentioned[object]), isOther) {
 			b.complain(object, "hears again that %s has the problem %s", object, fault)
 		}
-		if item.Code == api.ProblemNodeDown && !b.wasDown[item.Name] {
+		if item.Code == api.ProblemNodeDown && !b.wasDown[item.Name] && !b.isRebootLoop(item) {
 			b.complain(object, "hears that %s is down, which it never was", object)
 		}
 	}
@@ -232,6 +232,13 @@ func (b *inbox) hearBroken(m *news.Message) {
 		object := objectOf(item.Kind, item.Name)
 		b.broken[object] = append(b.broken[object], faultOf(item))
 	}
+}
+
+// isRebootLoop reports whether an item rightly tells of a machine's third reboot. Each may be too short for the leader to
+// find the node down.
+func (b *inbox) isRebootLoop(item news.Item) bool {
+	hasRebooted := func(m *machine) bool { return m.name == item.Name && m.powerOffs >= 3 }
+	return strings.Contains(item.Why, "reboot loop") && slices.ContainsFunc(b.machines, hasRebooted)
 }
 
 func (b *inbox) hearMended(m *news.Message) {
@@ -251,9 +258,13 @@ func (b *inbox) hearDeploy(m *news.Message) {
 	if m.Event == news.DeploySucceeded && b.name != ops {
 		b.violate(toldOnce, "the target %s has not asked for %q", b.name, m.Title)
 	}
+	var ofStack news.Event // what the message says of services that it does not name
+	if strings.HasPrefix(m.Note, "the whole stack is back") {
+		ofStack = m.Event
+	}
 	for name, heard := range b.owed {
 		if svc := b.state.ServiceByName(name); svc != nil && svc.Stack != "" && svc.Stack == m.Stack {
-			b.owed[name] = append(heard, "")
+			b.owed[name] = append(heard, ofStack)
 		}
 	}
 	isOfRelease := m.Event.Bad() && b.releases[m.Stack] > 0

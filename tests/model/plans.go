@@ -227,7 +227,7 @@ var nodeName = regexp.MustCompile(`\bn\d+\b`)
 func withoutNodes(text string) string { return nodeName.ReplaceAllString(text, "NODE") }
 
 // tellsProblem matches the warnings of a waiting command about what `orch top` shows meanwhile. They foretell nothing.
-var tellsProblem = regexp.MustCompile(`^(service|node) \S+ (has a problem|waits for a dependency that is down) \(`)
+var tellsProblem = regexp.MustCompile(`^(service|node) \S+ (has a problem \(|waits for a dependency that is down \(|does not confirm changes;)`)
 
 func warningsIn(text string) (warnings []string) {
 	for line := range strings.Lines(text) {
