@@ -1,6 +1,7 @@
 package progress
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -131,6 +132,7 @@ func (v *View) noteUseless(f *facts, svc *api.Service) {
 			f.exited = &api.OutcomePart{Why: verdict.Why, Do: verdict.Do}
 		}
 	}
+	mayBeEmptied := svc.Update != nil && database.StartsServer(&svc.Spec)
 	for _, t := range v.Tasks(svc) {
 		if t.SpecVersion != svc.SpecVersion || t.Desired != api.DesiredRun {
 			continue
@@ -141,6 +143,9 @@ func (v *View) noteUseless(f *facts, svc *api.Service) {
 		if misplaced := database.MisplacedIn(t); misplaced != nil && svc.Update == nil { // an update is refused if it causes that
 			problem := misplaced.Problem(f.Name)
 			f.misplaced = &api.OutcomePart{Why: problem.Why, Do: "to mend that, " + problem.Do}
+		}
+		if mayBeEmptied {
+			f.misplaced = cmp.Or(f.misplaced, v.emptiedDatabase(svc, t))
 		}
 	}
 }

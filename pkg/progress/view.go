@@ -3,7 +3,7 @@
 //
 //	view.go     one state at one time, and the statuses of its services
 //	status.go   counts a service's tasks; reason.go says why some are missing
-//	facts.go    all that the rules know about a service
+//	facts.go    all that the rules know about a service; image_volumes.go finds data that a new image has left
 //	change.go   which services count for a change, and its phase
 //	part.go     the rules for one service
 package progress

@@ -2,9 +2,7 @@ package converge
 
 import (
 	"fmt"
-	"path"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -12,10 +10,10 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/database"
+	"github.com/orch-dev/orch/pkg/progress"
 )
 
-// warnImageVolumes warns about the volumes that the images of a goal's new tasks declare. The leader cannot
-// foresee them: a node knows them only when it has the image.
+// warnImageVolumes warns about the volumes that the images of a goal's new tasks declare.
 func warnImageVolumes(cmd *cobra.Command, c *cli.Daemon, g Goal, services []api.ServiceStatus) {
 	if !slices.ContainsFunc(services, func(s api.ServiceStatus) bool { return s.SpecVersion == g.Index }) {
 		return
@@ -32,20 +30,17 @@ func warnImageVolumes(cmd *cobra.Command, c *cli.Daemon, g Goal, services []api.
 }
 
 // imageVolumeWarnings compares the anonymous volumes of the tasks of a version with those of the tasks before them.
-// Mounts of the spec are left out, because the leader has warned about them.
 func imageVolumeWarnings(list []api.TaskEntry, version api.Index) (warnings []string) {
+	tasks := make([]*api.Task, len(list))
 	for i := range list {
-		next := &list[i].Task
+		tasks[i] = &list[i].Task
+	}
+	for _, next := range tasks {
 		if next.SpecVersion != version || next.Status.State != api.TaskRunning {
 			continue
 		}
-		var had, hadData []string
-		if before := predecessor(list, next); before != nil {
-			had = imageVolumes(before, next)
-			hadData = slices.DeleteFunc(slices.Clone(had), before.Status.Files.Empty.Has)
-		}
-		has := imageVolumes(next, next)
-		for _, target := range lists.Without(hadData, has) {
+		volumes := progress.ImageVolumesOf(next, tasks)
+		for _, target := range volumes.Left {
 			warnings = append(warnings, fmt.Sprintf("service %[1]s has started without its data in %[2]s: the new image has no volume there. "+
 				"The data is still on its node, and `orch service rollback %[1]s` returns to it", next.ServiceName, target))
 		}
@@ -54,7 +49,7 @@ func imageVolumeWarnings(list []api.TaskEntry, version api.Index) (warnings []st
 			warnings = append(warnings, fmt.Sprintf("service %s: %s. To mend that, %s", problem.Name, problem.Why, problem.Do))
 			continue
 		}
-		for _, target := range lists.Without(has, had) {
+		for _, target := range volumes.Added {
 			if _, isServer := database.Find(&next.Spec); isServer && next.Status.Files.Empty.Has(target) {
 				continue // a ready server has made its files. Another program may only begin to write later
 			}
@@ -63,23 +58,4 @@ func imageVolumeWarnings(list []api.TaskEntry, version api.Index) (warnings []st
 		}
 	}
 	return lists.Union(warnings)
-}
-
-// predecessor returns the newest task of an earlier version that has served in a task's slot, or nil.
-func predecessor(list []api.TaskEntry, t *api.Task) (newest *api.Task) {
-	for i := range list {
-		o := &list[i].Task
-		earlier := o.ServiceID == t.ServiceID && o.SlotKey() == t.SlotKey() && o.SpecVersion < t.SpecVersion
-		if earlier && !o.ReadySince.IsZero() && (newest == nil || o.CompareAge(newest) > 0) {
-			newest = o
-		}
-	}
-	return newest
-}
-
-// imageVolumes returns the mount points of a task's anonymous volumes at which the spec of next has no mount.
-func imageVolumes(t, next *api.Task) []string {
-	return slices.DeleteFunc(strings.Split(t.Status.AnonymousVolumes, ", "), func(target string) bool {
-		return target == "" || slices.ContainsFunc(next.Spec.Mounts, func(m api.Mount) bool { return path.Clean(m.Target) == target })
-	})
 }
