@@ -73,6 +73,7 @@ func (v *View) members(c Change) Change {
 const (
 	aimDependant api.Aim = "dependant" // the change has updated one of its dependencies
 	aimAdded     api.Aim = "added"     // the cluster runs it on behalf of the goal's services
+	aimBeside    api.Aim = "beside"    // it is only in the same stack; see awaitsNeighbour
 )
 
 // addSteps adds the steps of pre_start that a service's update needs.
@@ -88,7 +89,7 @@ func (c *Change) addSteps(service string, u *api.UpdateStatus, needs []api.Depen
 	}
 }
 
-// addInStack adds a service that a deploy has not changed, if the deploy answers for it.
+// addInStack gives an aim to a service that a deploy has not changed.
 func (c *Change) addInStack(v *View, svc *api.Service) {
 	isUpdated := func(d api.Dependency) bool {
 		dep := v.Service(d.Service)
@@ -101,6 +102,8 @@ func (c *Change) addInStack(v *View, svc *api.Service) {
 		c.Services[name] = api.AimRuns
 	case svc.StartsOnce() && slices.ContainsFunc(svc.Spec.DependsOn, isUpdated):
 		c.Services[name] = aimDependant
+	case c.Services[name] == "":
+		c.Services[name] = aimBeside
 	}
 }
 
@@ -117,6 +120,10 @@ func (j *judge) report(acked api.Index) Report {
 	r := Report{Outcome: api.Outcome{Phase: api.PhaseDone}}
 	busy := map[api.Phase]bool{api.PhaseDone: acked < j.Index}
 	for _, name := range api.SortedKeys(j.Services) {
+		if j.Services[name] == aimBeside {
+			busy[api.PhaseDone] = busy[api.PhaseDone] || j.awaitsNeighbour(name)
+			continue
+		}
 		p, f := j.part(name), j.seen(name)
 		if f != nil {
 			r.Services = append(r.Services, f.ServiceStatus)
@@ -149,6 +156,13 @@ func (j *judge) report(acked api.Index) Report {
 	return r
 }
 
+// awaitsNeighbour reports whether a deploy stays open for an unchanged service that still starts. Its command waits for
+// that service, and a crash meanwhile must fail the release in the history too. A job may run for days, so this wait ends.
+func (j *judge) awaitsNeighbour(name string) bool {
+	isStarting := j.part(name).Phase == api.PhaseUnderWay && j.seen(name).Failures < maxFailures
+	return isStarting && j.from(j.restsSince.Add(repairPatience), done).Phase == api.PhaseUnderWay
+}
+
 // counts reports whether the change answers for a part. f is nil if the service is gone.
 func (j *judge) counts(f *facts, p part) bool {
 	switch j.Services[p.Service] {
@@ -166,7 +180,7 @@ func (j *judge) counts(f *facts, p part) bool {
 
 func (j *judge) isAllGone() bool {
 	for name, aim := range j.Services {
-		if aim != aimAdded && j.lookUp(name) != nil {
+		if aim != aimAdded && aim != aimBeside && j.lookUp(name) != nil {
 			return false
 		}
 	}

@@ -2,6 +2,7 @@ package progress
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -169,7 +170,7 @@ func (j *judge) decide(name string) part {
 
 // isBystander reports whether a change asks nothing of a service. The aim is empty for a mere dependency.
 func isBystander(aim api.Aim) bool {
-	return aim == "" || aim == api.AimUnchanged || aim == aimDependant
+	return slices.Contains([]api.Aim{"", api.AimUnchanged, aimDependant, aimBeside}, aim)
 }
 
 func (j *judge) isReplaced(f *facts) bool {

@@ -115,6 +115,8 @@ func TestOtherServices(t *testing.T) {
 		want    string
 	}{
 		"an unchanged service starts":        {api.AimUnchanged, time.Hour, updated, facts{ServiceStatus: status{Name: "db"}}, "done, busy"},
+		"the goal does not name it":          {aimBeside, 0, updated, facts{ServiceStatus: status{Name: "db"}}, "done, busy"},
+		"then the wait for it ends":          {aimBeside, repairPatience, updated, facts{ServiceStatus: status{Name: "db"}}, "done"},
 		"it is held up":                      {api.AimUnchanged, time.Hour, updated, facts{ServiceStatus: status{Name: "db", Reason: "waits for n2"}}, "done, but db"},
 		"it has no node":                     {api.AimUnchanged, time.Hour, updated, homeless, "done, but db"},
 		"it has failed once":                 {api.AimUnchanged, 0, updated, facts{ServiceStatus: status{Name: "db", Failures: 1}}, "done, busy"},

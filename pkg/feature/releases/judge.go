@@ -105,8 +105,8 @@ func (s stored) completing(v *progress.View, c progress.Change) progress.Change 
 	}
 	for _, name := range s.changed(v) {
 		switch svc := v.Service(name); {
-		case c.Follows && s.hasProven(svc):
-			aims[name] = api.AimUnchanged // the news must not depend on how soon the leader looks
+		case s.hasProven(svc):
+			aims[name] = api.AimUnchanged // the outcome must not depend on how soon someone looks
 		case !c.Follows && s.outcome() == api.ReleaseSucceeded && s.isPast(svc):
 			// The command only waited for other services.
 		case c.Index == s.Meta.Created:

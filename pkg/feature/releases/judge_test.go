@@ -2,6 +2,7 @@ package releases
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -69,6 +70,14 @@ func (c *cluster) spoil(name string) {
 	c.run(time.Minute)
 }
 
+// editTask changes the running task of a service.
+func (c *cluster) editTask(service string, edit func(*api.Task)) {
+	tasks := find.Tasks(c.snap(), c.snap().ServiceByName(service).ID)
+	task := *tasks[slices.IndexFunc(tasks, func(t *api.Task) bool { return t.Status.State == api.TaskRunning })]
+	edit(&task)
+	c.commit(api.Change{Task: &task})
+}
+
 func TestCommandAndHistoryAgree(t *testing.T) {
 	web := func(image string) api.ServiceSpec { return service("web", image) }
 	db := service("db", "db:1")
@@ -98,6 +107,22 @@ func TestCommandAndHistoryAgree(t *testing.T) {
 			c.do(deploy(db, needing(web("web:1"), "db", api.DependencyStarted)))
 			c.spoil("shop_web")
 			equal(c.t, "the deploy", "failed, failed", c.begin(deploy(service("db", "db:2"), needing(web("bad"), "db", api.DependencyStarted))).ends(3))
+		},
+		"its task crashes while an unchanged service starts": func(c *cluster) {
+			c.editTask("shop_db", func(t *api.Task) { t.Spec.Image, t.ReadySince = "slow", time.Time{} })
+			next := c.begin(deploy(db, web("web:2")))
+			c.run(20 * time.Second)
+			c.breaks = "web:2"
+			c.editTask("shop_web", func(t *api.Task) { t.Status.State = api.TaskFailed })
+			equal(c.t, "the deploy", "failed, failed", next.ends(2))
+		},
+		"it crashes only after its success": func(c *cluster) {
+			c.editTask("shop_db", func(t *api.Task) { t.Spec.Image, t.ReadySince = "slow", time.Time{} })
+			next := c.begin(deploy(db, web("web:2")))
+			c.run(2 * time.Minute)
+			c.breaks = "web:2"
+			c.editTask("shop_web", func(t *api.Task) { t.Status.State = api.TaskFailed })
+			equal(c.t, "the deploy", "done, succeeded, but shop_db, but shop_web", next.ends(2))
 		},
 		"a later deploy replaces it": func(c *cluster) {
 			first := c.begin(deploy(db, web("web:2")))
@@ -169,11 +194,11 @@ func TestCommandAndHistoryAgree(t *testing.T) {
 		},
 		"an unchanged dependency stays unhealthy": func(c *cluster) {
 			c.do(deploy(db, needing(web("web:1"), "db", api.DependencyHealthy)))
-			sick := *find.Tasks(c.snap(), c.snap().ServiceByName("shop_db").ID)[0]
-			sick.Spec.Image = "slow"
-			sick.Status.Message = "its health check fails"
-			sick.ReadySince = time.Time{}
-			c.commit(api.Change{Task: &sick})
+			c.editTask("shop_db", func(t *api.Task) {
+				t.Spec.Image = "slow"
+				t.Status.Message = "its health check fails"
+				t.ReadySince = time.Time{}
+			})
 			c.run(time.Minute)
 			next := c.begin(deploy(db, needing(web("web:2"), "db", api.DependencyHealthy)))
 			equal(c.t, "the deploy", "incomplete, incomplete, but shop_db", next.ends(3))
