@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/orch-dev/orch/pkg/lab"
+	"github.com/orch-dev/orch/tests/released"
 )
 
 // slowService takes some seconds to become healthy. It exits at its start if it cannot create its lock file.
@@ -20,7 +21,22 @@ const slowService = `services:
 // A drain ends when the moved service is ready, and fails if the service cannot start elsewhere.
 func TestDrainAwaitsMove(t *testing.T) {
 	t.Parallel()
-	d := &desk{cluster: newCluster(t, lab.Options{Nodes: 2, Managers: 1, Datapath: lab.DatapathTC}), dir: t.TempDir()}
+	d := drainSlowService(t, orchProgram)
+	d.do(t, []string{"slow_app has no running task", "may not go now"}, "risks")
+}
+
+// Users upgrade the laptop first.
+func TestDrainInRelease(t *testing.T) {
+	t.Parallel()
+	program := filepath.Join(t.TempDir(), "orch")
+	buildReleased(t, released.Last, program)
+	drainSlowService(t, program)
+}
+
+// drainSlowService drains twice with this version's command line. The nodes run a program. In the end, the service is down.
+func drainSlowService(t *testing.T, program string) *desk {
+	t.Helper()
+	d := &desk{cluster: newCluster(t, lab.Options{Nodes: 2, Managers: 1, Datapath: lab.DatapathTC, Binary: program}), dir: t.TempDir()}
 	d.env = []string{"IMAGE=" + probeImage("v1"), "STATE=" + d.dir}
 	locks := filepath.Join(d.dir, "locks")
 	mustDo(t, os.Mkdir(locks, 0o777))
@@ -37,5 +53,5 @@ func TestDrainAwaitsMove(t *testing.T) {
 	d.do(t, nil, "node", "activate", first)
 	mustDo(t, os.RemoveAll(locks))
 	d.fail(t, []string{"slow_app.1 is not ready on another node: exited with code", "no such file"}, "node", "drain", moved[0].NodeName)
-	d.do(t, []string{"slow_app has no running task", "may not go now"}, "risks")
+	return d
 }

@@ -56,6 +56,15 @@ var migrationDrills = []drill{
 		d.holds(migrationEnds, "the migration has succeeded", !migration.isRunning() && migration.state.ExitCode == 0)
 		d.node(2).powerOn()
 	}},
+	{name: "a planned reboot waits for a migration", run: func(d drilling) {
+		var migration *container
+		d.onlyOn(d.node(2), func() { migration = d.beginMigration(shopWithMigration("migrate", 1, 100)) })
+		run := d.newRebootRun()
+		run.plan(d.node(2))
+		d.holds(migrationEnds, "the run says what it waits for", strings.Contains(run.await(api.RebootTake, d.node(2)), "the end of the migration shop_"))
+		d.holds(migrationEnds, "the machine has its turn afterwards", run.takeTurn(d.node(2)))
+		d.holds(migrationEnds, "the migration has succeeded", !migration.isRunning() && migration.state.ExitCode == 0)
+	}},
 	{name: "a hung migration is stopped", run: func(d drilling) {
 		migration := d.beginMigration(shopWithMigration("migrate", 1, 100_000))
 		waiting := d.deployText(shopWithMigration("schema", 2, 1), "--prune", "--detach")
