@@ -62,8 +62,9 @@ var migrationDrills = []drill{
 		run := d.newRebootRun()
 		run.plan(d.node(2))
 		d.holds(migrationEnds, "the run says what it waits for", strings.Contains(run.await(api.RebootTake, d.node(2)), "the end of the migration shop_"))
-		d.holds(migrationEnds, "the machine has its turn afterwards", run.takeTurn(d.node(2)))
+		d.holds(migrationEnds, "the machine has its turn afterwards", run.await(api.RebootTake, d.node(2)) == "")
 		d.holds(migrationEnds, "the migration has succeeded", !migration.isRunning() && migration.state.ExitCode == 0)
+		run.await(api.RebootGiveBack, d.node(2))
 	}},
 	{name: "a hung migration is stopped", run: func(d drilling) {
 		migration := d.beginMigration(shopWithMigration("migrate", 1, 100_000))
