@@ -74,8 +74,8 @@ type UpdateStatus struct {
 	NoWayBack bool `json:"noWayBack,omitempty"`
 	// Verdict is set by the leader if the new tasks have served clients clearly worse. Resuming clears it.
 	Verdict *Verdict `json:"verdict,omitempty"`
-	// AwaitsClients: the new tasks need more clients before they can be judged. Once one of them serves, the update
-	// neither goes on nor ends. pkg/feature/judge sets the field, and clears it after some seconds at the latest.
+	// AwaitsClients holds the update after its first ready task, until that task has had enough traffic for a verdict.
+	// pkg/feature/judge sets the field, and clears it within seconds.
 	AwaitsClients bool `json:"awaitsClients,omitempty"`
 }
 

@@ -56,7 +56,8 @@ func (p *planner) beingLeft() map[api.NodeID]bool {
 		if t.deleted || t.Status.State.Terminal() || t.Status.State == api.TaskPending || Kept(t.Task) || slices.Contains(p.stranded, t) {
 			continue
 		}
-		if t.Desired != api.DesiredRun || p.stays[t] != nil || (advances[t.ServiceID] && t.NetworkOf == "") {
+		mayMove := advances[t.ServiceID] && t.NetworkOf == ""
+		if t.Desired != api.DesiredRun || p.stays[t] != nil || mayMove {
 			busy[t.NodeID] = true
 		}
 	}

@@ -224,7 +224,9 @@ func (s movingSlot) waitsForNode() bool {
 	hasData := len(s.old.Spec.Mounts) > 0 || s.old.Status.AnonymousVolumes != ""
 	isSidecar := s.old.NetworkOf != ""
 	return slices.ContainsFunc(s.successors, func(t *api.TaskEntry) bool {
-		return (hasData && t.IsRefused()) || (isSidecar && t.Status.State == api.TaskPending)
+		awaitsData := hasData && t.IsRefused()
+		awaitsOwner := isSidecar && t.Status.State == api.TaskPending
+		return awaitsData || awaitsOwner
 	})
 }
 

@@ -124,12 +124,14 @@ func stopping(snap *api.Snapshot, tasks []*api.Task, now time.Time) string {
 // It returns "" for all other tasks.
 func AwaitsNetwork(snap *api.Snapshot, t *api.Task) string {
 	n, svc := snap.Nodes[t.NodeID], snap.Services[t.ServiceID]
-	if n == nil || svc == nil || n.State != api.NodeReady || !n.CannotConnect(&svc.Spec.Task) {
+	isReady := n != nil && n.State == api.NodeReady
+	if !isReady || svc == nil || !n.CannotConnect(&svc.Spec.Task) {
 		return ""
 	}
 	starts := t.Desired == api.DesiredRun && t.Status.State.Before(api.TaskStarting) && t.Status.State != api.TaskPending
 	skipped := t.Desired == api.DesiredRun && svc.Spec.Mode.Global() && !svc.Update.Running()
-	stays := t.Status.State == api.TaskRunning && t.SpecVersion < svc.SpecVersion && (skipped || t.Desired == api.DesiredDrain)
+	isOutdated := t.Status.State == api.TaskRunning && t.SpecVersion < svc.SpecVersion
+	stays := isOutdated && (skipped || t.Desired == api.DesiredDrain)
 	if !starts && !stays {
 		return ""
 	}

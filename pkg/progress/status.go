@@ -168,7 +168,8 @@ func withoutUnfinishedSuccessors(svc *api.Service, tasks []*api.Task) []*api.Tas
 // onLostNode reports whether a task's node is down or removed. A singleton's task keeps its state until the node's fence has ended it.
 func onLostNode(snap *api.Snapshot, t *api.Task) bool {
 	n := snap.Nodes[t.NodeID]
-	return t.NodeID != "" && t.Status.State == api.TaskRunning && (n == nil || n.State == api.NodeDown)
+	isLost := n == nil || n.State == api.NodeDown
+	return t.NodeID != "" && t.Status.State == api.TaskRunning && isLost
 }
 
 // noteCanary adds the state of a canary that waits for its promotion.
@@ -189,7 +190,10 @@ func upToDate(svc *api.Service, t *api.Task, acked api.Index) bool {
 // something holds up the next run.
 func serves(svc *api.Service, t *api.Task, acked api.Index) bool {
 	getsClients := t.Status.State == api.TaskRunning && t.Endpoint.State == api.EndpointReady && t.Endpoint.Since <= acked
-	return getsClients || (t.BetweenRuns(svc) && !scheduler.Unplaceable(t) && t.Status.Message == "")
+	if getsClients {
+		return true
+	}
+	return t.BetweenRuns(svc) && !scheduler.Unplaceable(t) && t.Status.Message == ""
 }
 
 // globalSlots counts the slots that a global service has or will have: one on each ready

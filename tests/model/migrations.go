@@ -24,7 +24,8 @@ func watchMigrations(w *world) watcher {
 // isAwaited reports whether a container is meant to run, and a service waits for its completion.
 func (m *migrationWatch) isAwaited(c *container) bool {
 	svc, t := m.state.Services[c.task.ServiceID], m.state.Tasks[c.task.ID]
-	if svc == nil || t == nil || t.Desired != api.DesiredRun || c.program().lasts == 0 {
+	isWanted := t != nil && t.Desired == api.DesiredRun
+	if svc == nil || !isWanted || c.program().lasts == 0 {
 		return false
 	}
 	if svc.Proven() || (!svc.Spec.Mode.Job() && svc.Spec.Restart.Condition == api.RestartAny) {
@@ -45,7 +46,8 @@ func (m *migrationWatch) checkStart(c *container) {
 		isRepeated := other.task.ServiceName == c.task.ServiceName && other.task.SlotKey() == c.task.SlotKey()
 		isEarlier := other.task.Stack == c.task.Stack && m.versionOf(other) < c.task.SpecVersion
 		oneIsLost := !m.isKnown(c) || !m.isKnown(other)
-		if (!isRepeated && !isEarlier) || (oneIsLost && m.excuse(migrationsOverlap, c)) {
+		overlaps := isRepeated || isEarlier
+		if !overlaps || (oneIsLost && m.excuse(migrationsOverlap, c)) {
 			continue
 		}
 		m.violate(migrationEnds, "%v starts while %v runs", c, other)

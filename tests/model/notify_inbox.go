@@ -155,11 +155,12 @@ func (b *inbox) earn(old, svc *api.Service) {
 	deployed := old.SpecVersion != svc.SpecVersion || is.Running() && !was.Running() || svc.Spec.Mode.Job() && !reflect.DeepEqual(old.Spec, svc.Spec)
 	isAnotherRollback := !was.IsRollback() || was.Undoes != is.Undoes
 	endsPause := was.Paused() && !is.Paused() // a target that has heard of the pause hears of the end
+	isNews := deployed || isAnotherRollback || endsPause
 	for event, happened := range map[news.Event]bool{
 		news.DeploySucceeded:  deployed,
 		news.DeployFailed:     deployed,
 		news.DeployPaused:     is.Paused() && (deployed || was.State != is.State),
-		news.DeployRolledBack: is.IsRollback() && (deployed || isAnotherRollback || endsPause),
+		news.DeployRolledBack: is.IsRollback() && isNews,
 	} {
 		if happened {
 			b.earned[deployEvent{svc.Spec.Name, event}]++

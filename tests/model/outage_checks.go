@@ -102,7 +102,8 @@ func (st *site) checkWords(c *command, g goal) {
 	saysAllRuns := strings.Contains(c.stdout, "everything runs") && !strings.Contains(c.stdout, "not everything runs")
 	for _, service := range api.SortedKeys(g) {
 		isShort := st.shortOf(goal{service: g[service]}) != ""
-		if isShort && (c.succeeded() || saysAllRuns) && !st.warnsOfOthers(c, service) {
+		claimsSuccess := c.succeeded() || saysAllRuns
+		if isShort && claimsSuccess && !st.warnsOfOthers(c, service) {
 			st.violate(successIsTrue, "%v has exited with %d, but %s has only %v:\n%s", c, c.status, service, st.running(service), c.stdout)
 		}
 	}

@@ -143,7 +143,10 @@ func (o *outcome) runsOrIsExcused(name string) string {
 // warnsOfOthers reports whether a command has left a service's tasks alone, and has warned of their trouble.
 func (w *world) warnsOfOthers(c *command, service string) bool {
 	was, is := c.before.ServiceByName(service), w.state.ServiceByName(service)
-	isUnchanged := was != nil && is != nil && was.SpecVersion == is.SpecVersion && was.Spec.Replicas == is.Spec.Replicas
+	if was == nil || is == nil {
+		return false
+	}
+	isUnchanged := was.SpecVersion == is.SpecVersion && was.Spec.Replicas == is.Spec.Replicas
 	hasWarned := strings.Contains(c.stderr, "service "+service+" has a problem") && !strings.Contains(c.stdout, "everything runs")
 	return isUnchanged && hasWarned && w.excuse(othersTrouble, c)
 }

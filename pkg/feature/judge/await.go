@@ -69,7 +69,7 @@ func (l *ledger) servedFor(svc *api.Service, tasks []*api.Task, acked api.Index,
 	return watch.elapsed
 }
 
-// lacksFirstClients reports whether a service is busy with requests or connections, of which its new tasks have had too few.
+// lacksFirstClients reports whether a service has traffic, but its new tasks have had too little of it for a verdict.
 func (l *ledger) lacksFirstClients(svc *api.Service, tasks []*api.Task, periods []period) bool {
 	recently := busyWindow
 	if svc.Update.AwaitsClients {

@@ -135,7 +135,7 @@ func holdersOf(snap *api.Snapshot) map[netip.Addr]*api.Task {
 	return holders
 }
 
-// runningVersions returns the versions of each service that have a running task, apart from those that are stopping.
+// runningVersions returns the spec versions of each service's running tasks. Stopping tasks do not count.
 func runningVersions(snap *api.Snapshot) map[api.ServiceID][]api.Index {
 	running := make(map[api.ServiceID][]api.Index)
 	for _, t := range snap.Tasks {

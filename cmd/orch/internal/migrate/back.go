@@ -122,7 +122,8 @@ func (m *migration) giveBack(r *record) error {
 	}
 	m.say("%s: back in Swarm", names(r))
 	m.removeCopies(r)
-	return errors.Join(r.save(returned), m.checkPlaces())
+	err = r.save(returned)
+	return errors.Join(err, m.checkPlaces())
 }
 
 // checkPlaces returns an error if a replica has returned without its data. The other services return all the same.

@@ -93,7 +93,7 @@ func isNoDeploy(s *api.Service) bool {
 	return s.Editable() != nil || strings.HasPrefix(s.Spec.Name, api.ScratchPrefix) || s.Spec.Task.Attended != nil
 }
 
-// untold is a deploy of which the target has not heard.
+// untold is a deploy that has not been reported to the target.
 type untold struct {
 	Subject
 	services []*api.Service // by name
@@ -130,7 +130,7 @@ func (p *planner) planDeploys(m Moment, past map[Subject]bool) {
 	}
 }
 
-// isUntold reports whether a service has a deploy of which the target has not heard.
+// isUntold reports whether a service has a deploy that has not been reported to the target.
 func (p *planner) isUntold(s *api.Service, isPast bool) bool {
 	was, isKnown := p.told.Deploys[s.ID]
 	now := deployOf(s)
