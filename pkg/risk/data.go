@@ -131,7 +131,10 @@ func (d lostData) uses(svc *api.Service, m *api.Mount, c *volume.Copy) bool {
 	if !m.NamedVolume() || volume.TaskOf(svc, c.Slot, d.node.ID).Fill(m.Source, d.node) != c.Volume {
 		return false
 	}
-	return c.Slot <= max(svc.Spec.Replicas, 1) && (c.Slot != 0 || find.Suits(&svc.Spec.Placement, d.node))
+	if c.Slot == 0 { // an old task may stay on a node that a paused update excludes
+		return d.hit[svc.ID] || find.Suits(&svc.Spec.Placement, d.node)
+	}
+	return c.Slot <= max(svc.Spec.Replicas, 1)
 }
 
 // lostCopy describes the loss of a volume's only current copy.

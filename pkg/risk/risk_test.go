@@ -121,6 +121,13 @@ func TestForecast(t *testing.T) {
 			},
 			want: []string{"n2 | data-loss | blog_db loses data: no backup of blog_db | `orch risks blog --compose`"},
 		},
+		"a global service's data during an update that finds no node": {
+			file: "services: {db: {image: db, volumes: ['db:/db'], deploy: {mode: global, placement: {constraints: [node.hostname==n2]}}}}\nvolumes: {db: {}}",
+			then: func(c *cluster) {
+				c.deploy("services: {db: {image: 'db:2', volumes: ['db:/db'], deploy: {mode: global, placement: {constraints: [node.hostname==none]}}}}\nvolumes: {db: {}}")
+			},
+			want: []string{"n2 | data-loss | blog_db is down, and its data is gone: no backup of blog_db | `orch risks blog --compose`"},
+		},
 		"accepted for the file": {file: published + "\nx-orch: {accept_risks: no-address}"},
 		"accepted for another service": {
 			file: "services: {a: {image: web, x-orch: {accept_risks: [restart]}}, b: {image: web}}",
