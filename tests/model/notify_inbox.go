@@ -273,16 +273,17 @@ func (b *inbox) hearDeploy(m *news.Message) {
 		b.releases[m.Stack]--
 	}
 	for _, item := range m.Items {
-		event := eventOf(m, item)
+		event, object := eventOf(m, item), objectOf(item.Kind, item.Name)
+		isReminder := event != m.Event && b.knows(object) // such as the cause of another service's pause
 		if b.earned[deployEvent{item.Name, event}] > 0 {
 			b.earned[deployEvent{item.Name, event}]--
-		} else if !isOfRelease {
+		} else if !isOfRelease && !isReminder {
 			b.complain(deployNews, "hears of %s for %s more often than that has happened", event, item.Name)
 		}
 		if heard, owed := b.owed[item.Name]; owed {
 			b.owed[item.Name] = append(heard, event)
 		}
-		if object := objectOf(item.Kind, item.Name); event == news.DeployPaused || event == news.DeployFailed {
+		if event == news.DeployPaused || event == news.DeployFailed {
 			b.mentioned[object] = append(b.mentioned[object], faultOf(item))
 		}
 	}

@@ -24,6 +24,8 @@ var (
 		"A plan is compared only if the cluster is at rest before and after its command, with all nodes up and no failing program.")
 	planMeetsFailure = limit("plan-meets-failure", plansHold, "guides/plan.md",
 		"A plan assumes that every new task works and no node fails.")
+	planOmitsReturn = limit("plan-omits-return", plansHold, "guides/plan.md",
+		"If a plan says that an update cannot succeed, it does not show the return that `--atomic` then makes.")
 	planIsPartial = limit("plan-partial", plansHold, "guides/plan.md",
 		"A long update shows only its first steps (`partial`)")
 	unplannedService = limit("plan-omits-service", plansHold, "guides/plan.md",
@@ -214,11 +216,17 @@ func (w *world) differsFromPlan(asked, c *command, seen *effects) string {
 		return ""
 	case !rests && w.excuse(planInFaults, c):
 		return ""
+	case foreseesFailure(&plan) && strings.Contains(c.stderr, "the whole stack is back") && w.excuse(planOmitsReturn, c):
+		return ""
 	case plan.Partial && w.excuse(planIsPartial, c):
 		return ""
 	}
 	w.trace("the plan is compared")
 	return cmp.Or(w.differsInSteps(&plan, c.before, seen), w.differsInOutages(&plan, c.before, seen), w.differsInWaits(&plan), w.differsInVolumes(&plan, c.before))
+}
+
+func foreseesFailure(plan *api.Plan) bool {
+	return slices.ContainsFunc(plan.Warnings, func(warning string) bool { return strings.Contains(warning, "the update cannot succeed") })
 }
 
 var nodeName = regexp.MustCompile(`\bn\d+\b`)

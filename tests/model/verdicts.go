@@ -117,8 +117,18 @@ func (v *verdicts) noteMessage(m *news.Message, target api.Index) {
 		if !a.overtakenAt.IsZero() && time.Since(a.overtakenAt) > lookTime {
 			return
 		}
-		a.events = append(a.events, m.Event)
+		if m.Event != news.DeploySucceeded || !a.followsSuccess() {
+			a.events = append(a.events, m.Event)
+		}
 	}
+}
+
+// followsSuccess reports whether only the release before has succeeded, and so recently that its message may be on its way.
+func (a *answers) followsSuccess() bool {
+	if a.previous == nil || a.release.Outcome == api.ReleaseSucceeded {
+		return false
+	}
+	return a.previous.release.Outcome == api.ReleaseSucceeded && time.Since(a.previous.overtakenAt) <= lookTime
 }
 
 var (
