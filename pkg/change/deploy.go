@@ -50,7 +50,7 @@ func (d Deploy) apply(p *Plan) error {
 	}
 	p.Add(homes...)
 	known, first := p.known(), len(p.Outcomes)
-	var changes []api.Change
+	var changes, followers []api.Change
 	for _, spec := range d.Services {
 		old := known.services[spec.Name]
 		outcome, err := d.service(p, known, withVersions(spec, versions))
@@ -61,12 +61,21 @@ func (d Deploy) apply(p *Plan) error {
 		if old == nil || !reflect.DeepEqual(outcome.Service, old) {
 			changes = append(changes, api.Change{Service: outcome.Service})
 		}
+		if old != nil && old.Spec.Replicas != outcome.Service.Spec.Replicas {
+			followers = append(followers, scaleSidecars(p.after, old, outcome.Service.Spec.Replicas, p.in.Now)...)
+		}
 	}
+	p.Add(slices.DeleteFunc(followers, d.defines)...)
 	p.Add(changes...)
 	if d.NoDeps {
 		p.passDependencies(first)
 	}
 	return d.checkVariables(p)
+}
+
+// defines reports whether the compose file has the service of a change.
+func (d Deploy) defines(c api.Change) bool {
+	return slices.ContainsFunc(d.Services, func(spec api.ServiceSpec) bool { return spec.Name == c.Service.Spec.Name })
 }
 
 // service plans one service of the compose file. A deploy that starts no new update resumes a paused one,
