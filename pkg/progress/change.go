@@ -159,7 +159,8 @@ func (j *judge) report(acked api.Index) Report {
 // awaitsNeighbour reports whether a deploy stays open for an unchanged service that still starts. Its command waits for
 // that service, and a crash meanwhile must fail the release in the history too. A job may run for days, so this wait ends.
 func (j *judge) awaitsNeighbour(name string) bool {
-	isStarting := j.part(name).Phase == api.PhaseUnderWay && j.seen(name).Failures < maxFailures
+	f := j.seen(name)
+	isStarting := f.starting != nil && f.Failures < maxFailures
 	return isStarting && j.from(j.restsSince.Add(repairPatience), done).Phase == api.PhaseUnderWay
 }
 

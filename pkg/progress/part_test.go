@@ -107,6 +107,7 @@ func TestOtherServices(t *testing.T) {
 	blocked.isBlocked = true
 	blocked.dependsOn = []api.Dependency{{Service: "db"}}
 	crashing := facts{ServiceStatus: status{Name: "db", Failures: 5}}
+	starting := facts{ServiceStatus: status{Name: "db"}, starting: &api.Task{CreatedAt: t0}}
 	homeless := facts{ServiceStatus: status{Name: "db", Unplaceable: true}}
 	for name, tt := range map[string]struct {
 		aim     api.Aim
@@ -115,8 +116,9 @@ func TestOtherServices(t *testing.T) {
 		want    string
 	}{
 		"an unchanged service starts":        {api.AimUnchanged, time.Hour, updated, facts{ServiceStatus: status{Name: "db"}}, "done, busy"},
-		"the goal does not name it":          {aimBeside, 0, updated, facts{ServiceStatus: status{Name: "db"}}, "done, busy"},
-		"then the wait for it ends":          {aimBeside, repairPatience, updated, facts{ServiceStatus: status{Name: "db"}}, "done"},
+		"the goal does not name it":          {aimBeside, 0, updated, starting, "done, busy"},
+		"it is not named, and has no node":   {aimBeside, 0, updated, homeless, "done"},
+		"it starts for a minute":             {aimBeside, repairPatience, updated, starting, "done"},
 		"it is held up":                      {api.AimUnchanged, time.Hour, updated, facts{ServiceStatus: status{Name: "db", Reason: "waits for n2"}}, "done, but db"},
 		"it has no node":                     {api.AimUnchanged, time.Hour, updated, homeless, "done, but db"},
 		"it has failed once":                 {api.AimUnchanged, 0, updated, facts{ServiceStatus: status{Name: "db", Failures: 1}}, "done, busy"},
