@@ -56,13 +56,23 @@ func (p *planner) badItems(report *progress.Report) (items []Item) {
 		problem := p.problemOf(part, status)
 		p.report(problem)
 		item := itemOf(problem)
-		if svc := p.Present.View.Service(part.Service); part.Cause == api.CausePaused && svc != nil {
-			item = newItem(api.KindService, part.Service, string(status.Update.State), part.Why, overview.Unpause(&api.ServiceEntry{Service: *svc}))
-			item.Code = api.ProblemUpdatePaused
+		if part.Cause == api.CausePaused {
+			item = p.pausedItem(part, status.Update)
 		}
 		items = append(items, item)
 	}
 	return items
+}
+
+// pausedItem has no advice if the service has been removed since.
+func (p *planner) pausedItem(part api.OutcomePart, update *api.UpdateStatus) Item {
+	var advice string
+	if svc := p.Present.View.Service(part.Service); svc != nil {
+		advice = overview.Unpause(&api.ServiceEntry{Service: *svc})
+	}
+	item := newItem(api.KindService, part.Service, string(update.State), part.Why, advice)
+	item.Code = api.ProblemUpdatePaused
+	return item
 }
 
 func rolledBackItem(part api.OutcomePart) Item {

@@ -349,6 +349,15 @@ func TestAdviceAfterRollback(t *testing.T) {
 	}
 }
 
+func TestPausedDeployOfARemovedService(t *testing.T) {
+	l := newLeader(t)
+	l.has(service("web", 1, "", true)).see(5)
+	l.passes(service("web", 2, api.UpdatePaused, false)).passes().see(1)
+	if item := l.sent[0].Items[0]; item.Code != api.ProblemUpdatePaused || item.State != string(api.UpdatePaused) || item.Do != "" {
+		t.Errorf("the item is %+v", item)
+	}
+}
+
 func TestDeploys(t *testing.T) {
 	const running, completed, paused, back = api.UpdateRunning, api.UpdateCompleted, api.UpdatePaused, api.RollbackComplete
 	for name, run := range map[string]func(*leader){
