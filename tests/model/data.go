@@ -61,6 +61,8 @@ type ledger struct {
 	since placement
 	// unknown: the cluster has gone back to a state from before the rows came to their home.
 	unknown bool
+	// beside is the copy that another service uses in the same slot.
+	beside *directory
 	// givenUp: that state has only abandoned copies of the replica.
 	givenUp bool
 	// first is the task that made the volume, until the managers hear of its start. It cannot have had clients before.
@@ -203,7 +205,9 @@ func (w *world) checkRows(o opened, placed placement) {
 	case placed.at.Before(l.since.at):
 		return
 	case l.home != o.content && l.service != o.by.task.ServiceID && placed.hasService(l.service):
+		l.beside = o.content
 		return // each of two services may have its own copy
+	case l.beside == o.content && l.service != o.by.task.ServiceID: // the ledger's service is gone
 	case o.content.newest.has(l.newest), w.mayLose(o.replica, l):
 	case l.givenUp && w.wasGivenUp(o.replica, l, time.Time{}) && w.excuse(givenUpInState, o.replica):
 	case l.first != "" && l.home != o.content && w.excuse(unreportedStart, o.replica):
@@ -211,10 +215,14 @@ func (w *world) checkRows(o opened, placed placement) {
 	default:
 		w.violate(rowsKept, "%v finds %v in %s, but %v were acknowledged, and are in %s", o.by, o.content.newest, o.volume, l.newest, w.whereIs(l.home))
 	}
-	w.data.ledgers[o.replica] = &ledger{newest: o.content.newest, home: o.content, service: o.by.task.ServiceID, node: o.by.task.NodeID, since: placed}
-	if !o.content.written && o.content.newest == nil {
-		w.data.ledgers[o.replica].first = o.by.task.ID
+	next := &ledger{newest: o.content.newest, home: o.content, service: o.by.task.ServiceID, node: o.by.task.NodeID, since: placed}
+	if l != nil && l.home == o.content {
+		next.beside = l.beside
 	}
+	if !o.content.written && o.content.newest == nil {
+		next.first = o.by.task.ID
+	}
+	w.data.ledgers[o.replica] = next
 }
 
 // mayLose reports whether a command has given up a replica's rows.

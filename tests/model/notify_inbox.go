@@ -272,9 +272,9 @@ func (b *inbox) hearDeploy(m *news.Message) {
 	if isOfRelease {
 		b.releases[m.Stack]--
 	}
-	for _, item := range m.Items {
+	for i, item := range m.Items {
 		event, object := eventOf(m, item), objectOf(item.Kind, item.Name)
-		isReminder := event != m.Event && b.knows(object) // such as the cause of another service's pause
+		isReminder := i > 0 && event != m.Event && b.knows(object) // such as the cause of another service's pause
 		if b.earned[deployEvent{item.Name, event}] > 0 {
 			b.earned[deployEvent{item.Name, event}]--
 		} else if !isOfRelease && !isReminder {

@@ -117,18 +117,26 @@ func (v *verdicts) noteMessage(m *news.Message, target api.Index) {
 		if !a.overtakenAt.IsZero() && time.Since(a.overtakenAt) > lookTime {
 			return
 		}
-		if m.Event != news.DeploySucceeded || !a.followsSuccess() {
+		if !a.isAboutPrevious(m) {
 			a.events = append(a.events, m.Event)
 		}
 	}
 }
 
-// followsSuccess reports whether only the release before has succeeded, and so recently that its message may be on its way.
-func (a *answers) followsSuccess() bool {
-	if a.previous == nil || a.release.Outcome == api.ReleaseSucceeded {
+// isAboutPrevious reports whether a message can only be about the release before: it tells of that one's recent success,
+// or of its failure in services that this release has left alone.
+func (a *answers) isAboutPrevious(m *news.Message) bool {
+	if a.previous == nil {
 		return false
 	}
-	return a.previous.release.Outcome == api.ReleaseSucceeded && time.Since(a.previous.overtakenAt) <= lookTime
+	hasSucceeded, hadSucceeded := a.release.Outcome == api.ReleaseSucceeded, a.previous.release.Outcome == api.ReleaseSucceeded
+	if !m.Event.Bad() {
+		return hadSucceeded && !hasSucceeded && time.Since(a.previous.overtakenAt) <= lookTime
+	}
+	isChanged := func(item news.Item) bool {
+		return slices.ContainsFunc(a.release.Images, func(image api.ReleaseImage) bool { return image.Changed && image.Service == item.Name })
+	}
+	return hasSucceeded && !hadSucceeded && !slices.ContainsFunc(m.Items, isChanged)
 }
 
 var (
