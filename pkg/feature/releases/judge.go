@@ -23,7 +23,7 @@ func judge(v *progress.View, c progress.Change) progress.Report {
 		return progress.Of(v, c)
 	}
 	if isOfServices && !h[at].isContinuedBy(v, c) {
-		return progress.Of(v, h.withRestarts(at, c))
+		return progress.Of(v, h.withRestarts(at, h[at].afterSuccess(v, c)))
 	}
 	if back := slices.IndexFunc(h, func(s stored) bool { return s.returnsFrom() == h[at].number() }); back >= 0 {
 		return h[back].asReturnFrom(v, h[at], c)
@@ -45,6 +45,20 @@ func judge(v *progress.View, c progress.Change) progress.Report {
 func (h history) withRestarts(at int, c progress.Change) progress.Change {
 	s := h[at]
 	c.Follows = c.Follows || (s.Meta.Created == c.Index && h.isOpen(s))
+	return c
+}
+
+// afterSuccess returns the change that has made a release. Once that has succeeded, no later change can replace it.
+func (s stored) afterSuccess(v *progress.View, c progress.Change) progress.Change {
+	if s.Meta.Created != c.Index || s.outcome() != api.ReleaseSucceeded {
+		return c
+	}
+	c.Services = maps.Clone(c.Services)
+	for name := range c.Services {
+		if svc := v.Service(name); s.isPast(svc) || s.hasProven(svc) {
+			c.Services[name] = api.AimUnchanged
+		}
+	}
 	return c
 }
 

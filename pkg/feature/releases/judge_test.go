@@ -136,6 +136,14 @@ func TestCommandAndHistoryAgree(t *testing.T) {
 			c.begin(deploy(db, web("web:3")))
 			equal(c.t, "the first", "done, succeeded", first.ends(2))
 		},
+		"a later deploy comes after the success of an update": func(c *cluster) {
+			c.start(change.Update{UpdateRequest: &api.UpdateRequest{Service: "shop_web", Image: "web:2"}})
+			goal := api.Goal{Index: c.snap().Index, Services: map[string]api.Aim{"shop_web": api.AimChanged}}
+			update := command{c, progress.Change{Goal: goal, At: c.now}}
+			c.run(time.Minute)
+			c.begin(deploy(db, web("web:3")))
+			equal(c.t, "the update", "done, succeeded", update.ends(2))
+		},
 		"a later deploy changes another service": func(c *cluster) {
 			first := c.begin(deploy(db, web("web:2")))
 			second := c.begin(deploy(service("db", "db:2"), web("web:2")))
