@@ -106,23 +106,32 @@ type share struct {
 	staying, leaving, failures int
 }
 
-// sharesOf returns the service's share of each node.
+// sharesOf returns the service's share of each node. If old versions have failed on several nodes, the nodes were not
+// the cause, and these failures do not count.
 func (p *planner) sharesOf(svc *api.Service) []share {
 	shares := make([]share, len(p.nodes))
+	oldFailures := map[int]int{}
 	for _, t := range p.tasksOf(svc) {
 		i, known := p.position[t.NodeID]
 		if !known || t.Status.State == api.TaskPending {
 			continue
 		}
 		failed := t.Status.State == api.TaskFailed || t.Status.State == api.TaskRejected
-		switch {
-		case failed && p.lately(t.EndedAt, failureMemory):
+		switch failedLately := failed && p.lately(t.EndedAt, failureMemory); {
+		case failedLately && t.SpecVersion < svc.SpecVersion:
+			oldFailures[i]++
+		case failedLately:
 			shares[i].failures++
 		case t.Status.State.Terminal():
 		case stays(svc, t):
 			shares[i].staying++
 		default:
 			shares[i].leaving++
+		}
+	}
+	if len(oldFailures) == 1 {
+		for i, n := range oldFailures {
+			shares[i].failures += n
 		}
 	}
 	return shares

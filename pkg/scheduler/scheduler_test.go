@@ -125,6 +125,14 @@ func TestPlanSpreads(t *testing.T) {
 				task("x", "db", 1, "a", reserving(1)).task("y", "db", 2, "b", reserving(1)).task("z", "db", 3, "b", nil).
 				task("2", "web", 1, "", nil),
 			map[string]string{"2": "b"}},
+		{"a node stays last if only it has failed the old version",
+			newCluster("a", "b").service("web", updated).failures("web", "a", 5, time.Minute).
+				task("1", "web", 1, "", ofUpdate).task("2", "web", 2, "", ofUpdate),
+			map[string]string{"1": "b", "2": "b"}},
+		{"an old version that has failed on several nodes blames none",
+			newCluster("a", "b").service("web", updated).failures("web", "a", 5, time.Minute).task("g", "web", 2, "b", failed(time.Minute)).
+				task("1", "web", 1, "", ofUpdate).task("2", "web", 2, "", ofUpdate),
+			map[string]string{"1": "a", "2": "b"}},
 		{"preferences spread over values, not over nodes",
 			newCluster("a", "b", "c", "d").service("web", preferring("node.labels.rack")).
 				node("a", label("rack", "1")).node("b", label("rack", "2")).node("c", label("rack", "2")).node("d", label("rack", "2")).
@@ -148,6 +156,10 @@ func TestPlanSpreads(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) { check(t, tt.c, tt.want) })
 	}
 }
+
+func updated(s *api.Service) { s.SpecVersion = 2 }
+
+func ofUpdate(t *api.Task) { t.SpecVersion = 2 }
 
 // failures adds n tasks of a service that failed on a node.
 func (c *cluster) failures(service, node string, n int, ago time.Duration) *cluster {
