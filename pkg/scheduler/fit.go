@@ -80,6 +80,9 @@ func (f *fit) place(t *api.Task) (int, string) {
 	if i := f.formerNode(t); i >= 0 {
 		return i, "the slot has kept its room there"
 	}
+	if i := f.nodeForNewVolumes(t); i >= 0 {
+		return i, "the other services with its new volume can run there too"
+	}
 	k := f.kindOf(t)
 	i, ok := k.nodes.top()
 	if !ok {

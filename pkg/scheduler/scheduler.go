@@ -165,6 +165,8 @@ type planner struct {
 	unclaimed []*api.Task                                 // the absent tasks of nodes that are back, by ID
 	awaited   map[slotID]*api.Node                        // the awaited nodes with an absent task, by its slot
 	databases *database.State                             // see servers
+
+	constrained map[string][]*api.Service // see constrainedUsers
 }
 
 // image is one content of an image's name.

@@ -48,11 +48,19 @@ func TestPlanVolumes(t *testing.T) {
 		c.Snapshot = *c.With(records)
 		return c
 	}
+	sharedWith := func(hostname string) *cluster {
+		return newCluster("a", "b", "c").service("db", nil).task("1", "db", 1, "", mounting).service("web", func(s *api.Service) {
+			s.Spec.Task.Mounts = []api.Mount{{Type: api.MountVolume, Source: "blog_data", Target: "/data", ReadOnly: true}}
+			s.Spec.Placement.Constraints = []api.Constraint{{Key: "node.hostname", Op: "==", Value: hostname}}
+		})
+	}
 	tests := []struct {
 		name string
 		c    *cluster
 		want map[string]string
 	}{
+		{"a new volume goes where its other service may run", sharedWith("host-c"), map[string]string{"1": "c"}},
+		{"if there is such a node", sharedWith("nowhere"), map[string]string{"1": "a"}},
 		{"the slot returns to its copy", db().task("2", "db", 1, "", mounting), map[string]string{"2": "b"}},
 		{"a task without the volume goes to another node", db().task("2", "db", 1, "", nil), map[string]string{"2": "a"}},
 		{"a mirror leaves its drained node", leaving(api.Mirrors.Put(&api.Snapshot{Cluster: &api.Cluster{}}, "blog_data", &api.Mirror{
