@@ -64,10 +64,10 @@ func (p *planner) badItems(report *progress.Report) (items []Item) {
 	return items
 }
 
-// pausedItem has no advice if the service has been removed since.
+// pausedItem has no advice if the pause has ended since.
 func (p *planner) pausedItem(part api.OutcomePart, update *api.UpdateStatus) Item {
 	var advice string
-	if svc := p.Present.View.Service(part.Service); svc != nil {
+	if svc := p.Present.View.Service(part.Service); svc != nil && svc.Update.Paused() {
 		advice = overview.Unpause(&api.ServiceEntry{Service: *svc})
 	}
 	item := newItem(api.KindService, part.Service, string(update.State), part.Why, advice)

@@ -349,12 +349,14 @@ func TestAdviceAfterRollback(t *testing.T) {
 	}
 }
 
-func TestPausedDeployOfARemovedService(t *testing.T) {
-	l := newLeader(t)
-	l.has(service("web", 1, "", true)).see(5)
-	l.passes(service("web", 2, api.UpdatePaused, false)).passes().see(1)
-	if item := l.sent[0].Items[0]; item.Code != api.ProblemUpdatePaused || item.State != string(api.UpdatePaused) || item.Do != "" {
-		t.Errorf("the item is %+v", item)
+func TestPauseThatHasEndedGetsNoAdvice(t *testing.T) {
+	for name, now := range map[string][]api.ServiceEntry{"removed": nil, "rolling back": {service("web", 3, api.RollbackRunning, false)}} {
+		l := newLeader(t)
+		l.has(service("web", 1, "", true)).see(5)
+		l.passes(service("web", 2, api.UpdatePaused, false)).passes(now...).see(1)
+		if item := l.sent[0].Items[0]; item.Code != api.ProblemUpdatePaused || item.State != string(api.UpdatePaused) || item.Do != "" {
+			t.Errorf("%s: the item is %+v", name, item)
+		}
 	}
 }
 
