@@ -123,20 +123,20 @@ func (v *verdicts) noteMessage(m *news.Message, target api.Index) {
 	}
 }
 
-// isAboutPrevious reports whether a message can only be about the release before: it tells of that one's recent success,
+// isAboutPrevious reports whether a message can only be about the release before: it tells of that one's recent outcome,
 // or of its failure in services that this release has left alone.
 func (a *answers) isAboutPrevious(m *news.Message) bool {
 	if a.previous == nil {
 		return false
 	}
-	hasSucceeded, hadSucceeded := a.release.Outcome == api.ReleaseSucceeded, a.previous.release.Outcome == api.ReleaseSucceeded
-	if !m.Event.Bad() {
-		return hadSucceeded && !hasSucceeded && time.Since(a.previous.overtakenAt) <= lookTime
+	if time.Since(a.previous.overtakenAt) <= lookTime && slices.Contains(a.previous.agreeingEvents(), m.Event) {
+		return !slices.Contains(a.agreeingEvents(), m.Event)
 	}
+	hasRecovered := a.release.Outcome == api.ReleaseSucceeded && a.previous.release.Outcome != api.ReleaseSucceeded
 	isChanged := func(item news.Item) bool {
 		return slices.ContainsFunc(a.release.Images, func(image api.ReleaseImage) bool { return image.Changed && image.Service == item.Name })
 	}
-	return hasSucceeded && !hadSucceeded && !slices.ContainsFunc(m.Items, isChanged)
+	return m.Event.Bad() && hasRecovered && !slices.ContainsFunc(m.Items, isChanged)
 }
 
 var (
@@ -250,12 +250,16 @@ var eventsFor = map[api.ReleaseOutcome][]news.Event{
 	api.ReleaseRolledBack: {news.DeployRolledBack, news.DeployPaused},
 }
 
+func (a *answers) agreeingEvents() (events []news.Event) {
+	for _, outcome := range a.outcomes {
+		events = append(events, eventsFor[outcome]...)
+	}
+	return events
+}
+
 // newsDiffer leaves missing messages to the inboxes.
 func (a *answers) newsDiffer() string {
-	var agreeing []news.Event
-	for _, outcome := range a.outcomes {
-		agreeing = append(agreeing, eventsFor[outcome]...)
-	}
+	agreeing := a.agreeingEvents()
 	if slices.Contains(a.command.args, "rollback") { // the message is about the deploy that it undoes
 		agreeing = append(agreeing, news.DeployRolledBack)
 	}
