@@ -37,6 +37,18 @@ func (s *step) awaitSlowLoaders() (waited bool) {
 	return waited
 }
 
+// testsWithoutPause reports whether a slow loader runs, although a policy asks for the next test restore before its end.
+func (w *world) testsWithoutPause() bool {
+	for _, c := range w.allContainers() {
+		for _, policy := range w.data.promises.policies {
+			if isDueFirst := 0 < policy.Verify && policy.Verify < loaderPatience(c); isDueFirst {
+				return w.excuse(slowLoader, c)
+			}
+		}
+	}
+	return false
+}
+
 // loaderPatience returns how long a running loader may keep a restore waiting. It returns 0 for any other container.
 func loaderPatience(c *container) time.Duration {
 	switch {

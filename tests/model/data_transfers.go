@@ -141,6 +141,9 @@ func (w *world) unsettledVolumes() string {
 	if held := api.SortedKeys(api.VolumeHolds.Encoded(w.state)); len(held) > 0 {
 		return "volume " + held[0] + " is still held"
 	}
+	if w.testsWithoutPause() {
+		return ""
+	}
 	for _, svc := range w.state.Services {
 		if strings.HasPrefix(svc.Spec.Name, api.ScratchPrefix) {
 			return "the loader " + svc.Spec.Name + " is left over"

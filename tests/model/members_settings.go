@@ -119,7 +119,7 @@ func (s *step) jumpClock() {
 		return
 	}
 	const calm = 10 * time.Second
-	steady := slices.DeleteFunc(s.allContainers(), func(c *container) bool { return !s.isSteady(c) })
+	steady := slices.DeleteFunc(s.allContainers(), func(c *container) bool { return !s.isSteady(c) || loaderPatience(c) > 0 })
 	m := s.victim()
 	runs := make([]int, len(steady))
 	for i, c := range steady {

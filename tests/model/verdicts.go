@@ -226,6 +226,8 @@ func (a *answers) outcomesFor() []api.ReleaseOutcome {
 	case strings.Contains(words, "has replaced this change"), strings.Contains(words, "scaled to 0 before"):
 		// A command that has had to reconnect counts its patience anew, so the release may have ended first.
 		return []api.ReleaseOutcome{api.ReleaseSuperseded, api.ReleaseRolledBack, api.ReleaseIncomplete, api.ReleaseFailed}
+	case strings.Contains(words, "was rolled back: "+api.ReasonRequested.Text()): // a user may come after that end too
+		return []api.ReleaseOutcome{api.ReleaseRolledBack, api.ReleaseIncomplete, api.ReleaseFailed}
 	case strings.Contains(words, "was rolled back:"), strings.Contains(words, "the rollback is paused:"):
 		return []api.ReleaseOutcome{api.ReleaseRolledBack, api.ReleaseFailed}
 	case strings.Contains(words, "is paused: "+api.ReasonRequested.Text()):
