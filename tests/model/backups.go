@@ -27,12 +27,8 @@ type promise struct {
 	void    bool          // it was deleted
 }
 
-var (
-	keepRewound = limit("longer-keep-lost", backupsStay, "guides/backup.md",
-		"A restored or recovered cluster has the `keep` of its state: deploy a longer one again.")
-	unlistedExpires = limit("unlisted-expires", backupsStay, "guides/backup.md",
-		"If `orch cluster restore` says that backups stay unlisted, all of them expire by `keep` until you list them.")
-)
+var keepRewound = limit("longer-keep-lost", backupsStay, "guides/backup.md",
+	"A restored or recovered cluster has the `keep` of its state: deploy a longer one again.")
 
 func watchBackups(w *world) watcher {
 	w.data.promises.patience = map[string]time.Duration{}
@@ -183,7 +179,7 @@ func (w *world) reasonToStay(p *promise) string {
 	switch age := all.age(p); {
 	case asked:
 		return ""
-	case p.forever != "" && (!w.staysUnlisted(p) || !w.excuse(unlistedExpires, p.ID)):
+	case p.forever != "":
 		return p.forever
 	case all.lastWithFiles(p) == p:
 		return "it is the last one with files"
@@ -193,13 +189,6 @@ func (w *world) reasonToStay(p *promise) string {
 		return "the volume has lost its policy"
 	}
 	return ""
-}
-
-// staysUnlisted reports whether the cluster lacks a backup's record, and its restore has said so.
-func (w *world) staysUnlisted(p *promise) bool {
-	record, _ := volumerecords.BackupRecords.Get(w.state, p.ID)
-	saysSo := func(a answer) bool { return a.is("cluster restore") && strings.Contains(a.stderr, "They stay unlisted") }
-	return record == nil && w.wasSaid(p.listed, saysSo)
 }
 
 // shortened returns a backup's keep after the admins' commands, and whether one has asked for its deletion.

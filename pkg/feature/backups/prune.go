@@ -123,39 +123,66 @@ func (r *retention) expired() (ids []string) {
 	return ids
 }
 
-// garbage returns the IDs of the snapshots to forget. Only the records decide: a worker can write snapshots with any
-// tags and times, so no snapshot makes another one go. A snapshot without a record stays as long as a backup would:
+// garbage returns the IDs of the snapshots to forget. A worker can write snapshots with any tags and times,
+// so only the records decide about recorded ones. A snapshot without a record stays as long as a backup would:
 // after a restore of the cluster it may be the newest backup.
 func (r *retention) garbage(found []restic.Snapshot) (ids []string) {
 	recorded := map[string]*api.VolumeBackup{}
 	for _, b := range r.backups {
 		recorded[b.ID] = b
 	}
-	for _, sn := range found {
-		if sn.Tags.Cluster == r.cluster && r.isGarbage(sn, recorded[sn.ID]) {
+	own := slices.DeleteFunc(slices.Clone(found), func(sn restic.Snapshot) bool { return sn.Tags.Cluster != r.cluster })
+	last := lastOfOrigins(own)
+	for _, sn := range own {
+		if r.isGarbage(sn, recorded[sn.ID], last[originOf(sn)].ID == sn.ID) {
 			ids = append(ids, sn.ID)
 		}
 	}
 	return ids
 }
 
+// origin identifies a copy's data from one empty start or restore to the next.
+type origin struct {
+	copyKey string
+	number  uint64
+}
+
+func originOf(sn restic.Snapshot) origin {
+	return origin{volume.CopyKey(sn.Tags.Volume, sn.Tags.Slot, sn.Host), sn.Tags.Generation.Origin}
+}
+
+// lastOfOrigins returns the newest backup of each known origin.
+func lastOfOrigins(found []restic.Snapshot) map[origin]restic.Snapshot {
+	last := map[origin]restic.Snapshot{}
+	for _, sn := range found {
+		if o := originOf(sn); isBackup(sn) && o.number != 0 && sn.Time.After(last[o].Time) {
+			last[o] = sn
+		}
+	}
+	return last
+}
+
 // isGarbage judges one of the cluster's snapshots, whose record may be nil. A worker has named the ID in that record,
 // so the record counts only for a snapshot of its own volume.
-func (r *retention) isGarbage(sn restic.Snapshot, record *api.VolumeBackup) bool {
+func (r *retention) isGarbage(sn restic.Snapshot, record *api.VolumeBackup, isLastOfOrigin bool) bool {
 	switch {
 	case sn.Tags.State:
 		return r.states.goes(sn, r.now)
 	case record != nil:
 		return r.goes[sn.ID] && record.Volume == sn.Tags.Volume
 	}
-	return sn.Tags.Draft || (isBackup(sn) && r.unrecordedGoes(sn))
+	return sn.Tags.Draft || (isBackup(sn) && r.unrecordedGoes(sn, isLastOfOrigin))
 }
 
 // unrecordedGoes reports whether a backup without a record has expired, or was deleted. The keep in its tags counts
-// too: a recovered state may lack the policy under which the backup was made.
-func (r *retention) unrecordedGoes(sn restic.Snapshot) bool {
+// too: a recovered state may lack the policy under which the backup was made. The last backup before a restore or an
+// empty start never expires.
+func (r *retention) unrecordedGoes(sn restic.Snapshot, isLastOfOrigin bool) bool {
 	if !sn.Time.After(r.discarded[sn.Tags.Volume]) {
 		return true
+	}
+	if isLastOfOrigin {
+		return false
 	}
 	limit := r.limits[volume.CopyKey(sn.Tags.Volume, sn.Tags.Slot, sn.Host)]
 	return sn.Time.Before(limit) && limit.Sub(sn.Time) > sn.Tags.Keep-r.keeps[sn.Tags.Volume]

@@ -88,6 +88,22 @@ func TestOutageDoesNotAgeASnapshotWithoutARecord(t *testing.T) {
 	}
 }
 
+// A recovered state may lack the backups around a restore.
+func TestLastSnapshotOfEarlierDataStaysWithoutARecord(t *testing.T) {
+	c := newCluster(t, oneDatabase)
+	c.record("oldest", 24*day, nil)
+	c.record("newest", 10*day, func(b *api.VolumeBackup) { b.Cluster = "c" }) // without an outage
+	of := func(id string, age time.Duration, origin uint64) restic.Snapshot {
+		tags := backupTags("c", "shop_data")
+		tags.Generation = api.Generation{Number: origin, Origin: origin}
+		return restic.Snapshot{ID: id, Time: c.now.Add(-age), Host: "n1", Tags: tags}
+	}
+	found := []restic.Snapshot{of("earlier", 28*day, 1), of("before the restore", 27*day, 1), of("after it", 26*day, 2), of("newest", 10*day, 2)}
+	if diff := cmp.Diff([]string{"earlier", "after it"}, c.retention().garbage(found)); diff != "" {
+		t.Errorf("forgotten (-want +got):\n%s", diff)
+	}
+}
+
 func TestWhichSnapshotsAreForgotten(t *testing.T) {
 	c := newCluster(t, oneDatabase)
 	c.record("oldest", 24*day, nil)

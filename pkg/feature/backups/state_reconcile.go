@@ -98,7 +98,7 @@ func (f *Fetched) planListing(snap *api.Snapshot, st *store, found listing) (cha
 	}
 	what := fmt.Sprintf("store %s has backups that the saved state did not list (%d, the newest from %s)", name, len(newer), utc(newer[len(newer)-1].At))
 	if states, _ := statesOfCluster(own, snap.Cluster.ID); forked(lastOfEpochs(states)) {
-		f.warn("%s. They stay unlisted, because a copy of the cluster has used the store too, and they all expire. To list them, %s", what, again)
+		f.warn("%s. They stay unlisted, because a copy of the cluster has used the store too. To list them, %s", what, again)
 		return changes, nil
 	}
 	f.warn("%s. `orch volume restore` takes the newest; with `--at %s` it takes the data of the state's time", what, utc(f.saved))
