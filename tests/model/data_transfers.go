@@ -67,7 +67,9 @@ func (w *world) replaceLedgers(t *api.Transfer) {
 			wasSetAside := kept != nil && l.home == kept
 			isInPlace := v.From == t.To || v.InMirror
 			fillsMirror := v.From == "" && r.volume == v.Name && api.Mirrors.Encoded(w.state)[v.Name] != nil // all replicas get this content
-			if inMirror || fillsMirror || wasSetAside && isInPlace {
+			hasVanishedThere := r.volume == v.Name && l.node == t.To && w.whereIs(l.home) == ""
+			wasReplaced := isInPlace && (wasSetAside || hasVanishedThere)
+			if inMirror || fillsMirror || wasReplaced {
 				slots = append(slots, r.slot)
 			}
 		}
