@@ -113,30 +113,34 @@ func (v *verdicts) noteMessage(m *news.Message, target api.Index) {
 		return
 	}
 	v.queued[m.ID] = true
+	var recent []*answers
 	for a := v.last[m.Stack]; a != nil && a.index > target; a = a.previous {
 		if !a.overtakenAt.IsZero() && time.Since(a.overtakenAt) > lookTime {
-			return
+			break
 		}
-		if !a.isAboutPrevious(m) {
+		if !a.isEarlierFailure(m) {
+			recent = append(recent, a)
+		}
+	}
+	agrees := func(a *answers) bool { return slices.Contains(a.agreeingEvents(), m.Event) }
+	isExplained := slices.ContainsFunc(recent, agrees) // then it says nothing against the others
+	for _, a := range recent {
+		if agrees(a) || !isExplained {
 			a.events = append(a.events, m.Event)
 		}
 	}
 }
 
-// isAboutPrevious reports whether a message can only be about the release before: it tells of that one's recent outcome,
-// or of its failure in services that this release has left alone.
-func (a *answers) isAboutPrevious(m *news.Message) bool {
-	if a.previous == nil {
+// isEarlierFailure reports whether a message tells of the release before, in services that this one has left alone.
+func (a *answers) isEarlierFailure(m *news.Message) bool {
+	if a.previous == nil || !m.Event.Bad() {
 		return false
 	}
-	if time.Since(a.previous.overtakenAt) <= lookTime && slices.Contains(a.previous.agreeingEvents(), m.Event) {
-		return !slices.Contains(a.agreeingEvents(), m.Event)
-	}
-	hasRecovered := a.release.Outcome == api.ReleaseSucceeded && a.previous.release.Outcome != api.ReleaseSucceeded
 	isChanged := func(item news.Item) bool {
 		return slices.ContainsFunc(a.release.Images, func(image api.ReleaseImage) bool { return image.Changed && image.Service == item.Name })
 	}
-	return m.Event.Bad() && hasRecovered && !slices.ContainsFunc(m.Items, isChanged)
+	hasRecovered := a.release.Outcome == api.ReleaseSucceeded && a.previous.release.Outcome != api.ReleaseSucceeded
+	return hasRecovered && !slices.ContainsFunc(m.Items, isChanged)
 }
 
 var (
