@@ -153,6 +153,9 @@ func (r *Records) MissingStamps() map[api.NodeID]map[string]api.VolumeStamp {
 			if isOfNode := slices.Equal(stamp.Slots, []int{0}); isOfNode && v.namesUnknownSlot(v.stampOn(n)) {
 				continue // a global service, such as a backup tool, must not erase where a replica has its data
 			}
+			if r.leadsWaitingTask(v, n) {
+				continue
+			}
 			if missing[id] == nil {
 				missing[id] = map[string]api.VolumeStamp{}
 			}
@@ -160,6 +163,21 @@ func (r *Records) MissingStamps() map[api.NodeID]map[string]api.VolumeStamp {
 		}
 	}
 	return missing
+}
+
+// leadsWaitingTask reports whether only a node's stamp tells a pending task where its data is. A new stamp would erase that.
+func (r *Records) leadsWaitingTask(v *Volume, n *api.Node) bool {
+	if !v.namesUnknownSlot(v.stampOn(n)) {
+		return false
+	}
+	for _, t := range r.snap.Tasks {
+		mounts := func(m api.Mount) bool { return m.NamedVolume() && t.Fill(m.Source, n) == v.Name }
+		isWaiting := t.Status.State == api.TaskPending && slices.ContainsFunc(t.Spec.Mounts, mounts)
+		if isWaiting && v.Current(t.Slot) == nil && r.stampedFor(v, t.Slot) == n {
+			return true
+		}
+	}
+	return false
 }
 
 // namesUnknownSlot reports whether a stamp is about a replica that has no copy in the state.

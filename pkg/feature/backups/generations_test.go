@@ -502,6 +502,22 @@ func TestReplicasFindTheirSharedCopyByTheStamp(t *testing.T) {
 	c.runs("shop_db.1 on n2", "shop_db.2 on n2")
 }
 
+// The replicas wait for a dependency, which uses their volume first.
+func TestWaitingReplicasKeepTheirStamp(t *testing.T) {
+	c := newCluster(t, "services: {web: {image: web, deploy: {replicas: 0}}}")
+	restore := c.saveState()
+	two := strings.Replace(oneDatabase, "image: db,", "image: db, deploy: {replicas: 2},", 1)
+	c.must(c.deploy(strings.Replace(two, "replicas: 2", "replicas: 2, placement: {constraints: [node.hostname == n2]}", 1)))
+	restore()
+	const behindFirst = `first: {image: web, volumes: ["data:/data"], restart: "no"}
+  db: {depends_on: {first: {condition: service_completed_successfully}}, `
+	c.must(c.deploy(strings.Replace(two, "db: {", behindFirst, 1)))
+	c.runs("shop_first.1 on n2")
+	if slots := c.snap().Nodes["n2"].Info.Stamps["shop_data"].Slots; !slices.Contains(slots, 2) {
+		t.Errorf("the stamp names only the slots %v", slots)
+	}
+}
+
 // The restored state has no record of the volume, and the first replica's data is gone.
 func TestReplicaLeavesTheStampedCopyOfAnother(t *testing.T) {
 	c := newCluster(t, "services: {web: {image: web, deploy: {replicas: 0}}}")
