@@ -14,6 +14,12 @@ var outlastSilence = operation{name: "outlast the silence of all", solo: true, r
 var silenceInFaults = blindSpot("silence-not-at-rest", silenceSpares,
 	"A silence of all nodes is judged only in a cluster of at least three nodes that is at rest, with all nodes up.")
 
+var silenceAfterStart = limit("silence-after-start", silenceSpares, "reference/absences.md",
+	"a silence that begins within seconds after daemons have started. Not every manager has heard of them by then")
+
+// gossipTime is how long the managers may take to hear of a daemon that has started.
+const gossipTime = 2 * time.Second
+
 // silenceAll cuts all machines off from each other. They return one by one, and the leader may change meanwhile.
 // All are back before api.DaemonPatience ends: it does not run while there is no leader.
 func silenceAll(s *step) {
@@ -42,6 +48,10 @@ func judgeSilence(s *step) {
 	isUp := s.machinesWhere(s.isUp)
 	if len(s.machines) < 3 || len(isUp) < len(s.machines) || !s.restsWholly() {
 		s.excuse(silenceInFaults, s.typed)
+		return
+	}
+	isNew := func(m *machine) bool { return time.Since(m.daemon.started) < gossipTime }
+	if slices.ContainsFunc(s.machines, isNew) && s.excuse(silenceAfterStart, s.typed) {
 		return
 	}
 	kept := slices.DeleteFunc(s.allContainers(), func(c *container) bool { return !s.outlastsSilence(c) })
