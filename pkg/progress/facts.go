@@ -35,6 +35,7 @@ type facts struct {
 	noNodeSince time.Time // the newest task without a node could have started then
 	restsSince  time.Time // its update has ended, and the last task of its spec has become ready or has completed
 	starting    *api.Task // the task of its spec that has a node, and has made no progress for the longest time
+	oldStarts   bool      // a task of an earlier spec has a node, and is not ready yet
 	deadline    time.Duration
 	// provenAt is when the running tasks of a crash loop will have lasted clearly longer than those before them.
 	provenAt time.Time
@@ -87,6 +88,7 @@ func (v *View) noteTimes(f *facts, svc *api.Service) {
 		case t.Status.State == api.TaskPending:
 			f.noNodeSince = latest(f.noNodeSince, t.CreatedAt, t.NotBefore)
 		case t.SpecVersion != svc.SpecVersion:
+			f.oldStarts = f.oldStarts || (isWanted && t.ReadySince.IsZero())
 		case t.Completed(svc):
 			f.restsSince = latest(f.restsSince, t.EndedAt)
 		case t.Status.State == api.TaskFailed && !t.ReadySince.IsZero():

@@ -192,13 +192,22 @@ func (j *judge) ofTasks(f *facts) part {
 	case f.unreachable != nil:
 		return useless(f.unreachable)
 	case j.endsAtCanary(f) && j.hasOtherReplicas(f):
-		return j.from(j.now.Add(f.MonitorLeft), ended(api.PhaseCanary, "", ""))
+		return j.ofCanary(f)
 	case u.Running():
 		return j.ofMissing(f)
 	case f.isInPlace:
 		return j.ofStarted(f)
 	}
 	return j.ofFailures(f)
+}
+
+// ofCanary judges a service whose canary serves. Old replicas that are starting get some time: the canary may be their repair.
+func (j *judge) ofCanary(f *facts) part {
+	due := j.now.Add(f.MonitorLeft)
+	if f.oldStarts {
+		due = latest(due, j.At.Add(repairPatience))
+	}
+	return j.from(due, ended(api.PhaseCanary, "", ""))
 }
 
 // hasOtherReplicas reports whether the tasks beside a canary are as the change wants them.

@@ -79,6 +79,8 @@ func TestOneService(t *testing.T) {
 
 		"a canary is monitored":           {changed, 0, facts{ServiceStatus: status{Canary: canary(0), Update: running, MonitorLeft: soon}}, "under-way"},
 		"a canary waits for a user":       {changed, 0, facts{ServiceStatus: status{Canary: canary(0), Update: running}}, "canary"},
+		"an old replica starts beside it": {changed, 0, facts{ServiceStatus: status{Canary: canary(0), Update: running}, oldStarts: true}, "under-way"},
+		"the old one never becomes ready": {changed, aMinute, facts{ServiceStatus: status{Canary: canary(0), Update: running}, oldStarts: true}, "canary"},
 		"a canary waits for a time":       {changed, 0, facts{ServiceStatus: status{Canary: canary(time.Hour), Update: running}}, "under-way"},
 		"another command has begun it":    {scaled, 0, facts{ServiceStatus: status{Canary: canary(time.Hour), Update: running}}, "canary"},
 		"a replica starts beside it":      {scaled, 0, facts{ServiceStatus: status{Canary: canary(time.Hour), Update: running, Desired: 2, Running: 1}}, "under-way"},
