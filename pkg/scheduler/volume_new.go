@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/find"
 )
 
 // The first task of a volume decides where its data is. Other services with that volume must then run there too.
@@ -24,7 +23,10 @@ func (f *fit) nodeForNewVolumes(t *api.Task) int {
 	}
 	var nodes []int
 	for i, n := range f.nodes {
-		excludes := func(svc *api.Service) bool { return !find.Suits(&svc.Spec.Placement, n) }
+		excludes := func(svc *api.Service) bool {
+			_, isUnmet := svc.Spec.Placement.Unmet(n)
+			return isUnmet
+		}
 		if !slices.ContainsFunc(others, excludes) {
 			nodes = append(nodes, i)
 		}
