@@ -136,7 +136,8 @@ func (w *world) unsettledService(svc *api.Service) string {
 		active[t.SlotKey()] = t
 	}
 	for _, slot := range slotsOf(w.state, svc) {
-		if active[slot] == nil && !w.mayBeEmpty(svc, last[slot], onHold && len(active) > 0) {
+		isSettled := active[slot] != nil || svc.IsDone(slot) // a return runs no step
+		if !isSettled && !w.mayBeEmpty(svc, last[slot], onHold && len(active) > 0) {
 			return fmt.Sprintf("the slot %v has no task", slot)
 		}
 	}
