@@ -161,7 +161,8 @@ const surplusTask = "another task of the slot is ahead"
 // it.
 func (p *planner) settle(svc *api.Service, s *slot) phase {
 	if p.awaitsMigration(svc, s) {
-		s.old, s.stranded = nil, false
+		s.old, s.next = nil, api.Prospect{}
+		s.stranded = false
 		return coming
 	}
 	var good, stale []*task

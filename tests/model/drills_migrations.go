@@ -48,6 +48,20 @@ var migrationDrills = []drill{
 		d.mustWaitForMigration(d.must("node drain %v", migration.machine))
 		d.holds(migrationEnds, "the migration has succeeded", !migration.isRunning() && migration.state.ExitCode == 0)
 	}},
+	{name: "a drain waits for a migration on its updated database", run: func(d drilling) {
+		const file = `services:
+  db: {image: 'db:%d', volumes: ['data:/data'], deploy: {update_config: {monitor: 20s}}}
+  migrate: {image: 'app:%[1]d', command: [sleep, '%d'], depends_on: [db]}
+  web: {image: 'app:%[1]d', depends_on: {migrate: {condition: service_completed_successfully}}}
+volumes: {data: {}}
+`
+		d.mustSucceed(d.deployText(fmt.Sprintf(file, 1, 1)))
+		migration := d.beginMigration(fmt.Sprintf(file, 2, 30))
+		node := d.running("shop_db")[0].machine
+		d.mustWaitForMigration(d.must("node drain %v", node))
+		d.holds(migrationEnds, "the migration has succeeded", !migration.isRunning() && migration.state.ExitCode == 0)
+		d.must("node activate %v", node)
+	}},
 	{name: "a shutdown waits for a migration", run: func(d drilling) {
 		var migration *container
 		d.onlyOn(d.node(2), func() { migration = d.beginMigration(shopWithMigration("migrate", 1, 25)) })
