@@ -15,7 +15,7 @@ var silenceInFaults = blindSpot("silence-not-at-rest", silenceSpares,
 	"A silence of all nodes is judged only in a cluster of at least three nodes that is at rest, with all nodes up.")
 
 var silenceAfterStart = limit("silence-after-start", silenceSpares, "reference/absences.md",
-	"a silence that begins within seconds after daemons have started. Not every manager has heard of them by then")
+	"a network outage in the first seconds after a node's daemon has started. Some managers have had no contact with that node yet, so they do not count it as silent")
 
 // gossipTime is how long the managers may take to hear of a daemon that has started.
 const gossipTime = 2 * time.Second
