@@ -2,8 +2,8 @@ package api
 
 // Generation identifies the content of a volume's copy.
 type Generation struct {
-	// Number rises with each empty start, restore and move. It is based on the leader's clock, so it also rises after
-	// the cluster was restored from an earlier state.
+	// Number rises with each empty start, restore and move, and when a slot joins the directory. It is based on the leader's
+	// clock, so it also rises after the cluster was restored from an earlier state.
 	Number uint64 `json:"number"`
 	// Origin is the Number of the last empty start or restore. It is 0 for data from before version 0.4.
 	Origin uint64 `json:"origin,omitempty"`

@@ -10,7 +10,8 @@ import (
 )
 
 // PlanAlone makes self the cluster's only manager, in a new Raft group with this epoch. It removes
-// the previous managers and any other node with self's address.
+// the previous managers and any other node with self's address. The engines of the other nodes count as not having
+// answered, because this state's lists of their volumes are old. Each node reports again to a new group.
 //
 // The gossip key stays in use, whatever its age: nodes that do not know self's address find it
 // through gossip. Only in a cluster that has had a break-in does a replacement of that key go on, because the intruder
@@ -26,8 +27,14 @@ func PlanAlone(snap *api.Snapshot, self *api.Node, epoch uint64, now time.Time) 
 	changes := api.Merge(recorded, []api.Change{{Cluster: &cluster}})
 	var lost []*api.Node
 	for _, n := range api.Sorted(snap.Nodes) {
-		if n.ID != self.ID && (n.Role == api.RoleManager || n.SharesAddr(self)) {
+		switch {
+		case n.ID == self.ID:
+		case n.Role == api.RoleManager || n.SharesAddr(self):
 			lost = append(lost, n)
+		default:
+			unheard := *n
+			unheard.Info.EngineVersion = ""
+			changes = append(changes, api.Change{Node: &unheard})
 		}
 	}
 	readmitted := api.RemovedNodes.Delete(snap, string(self.ID)) // the log of self may have its own removal

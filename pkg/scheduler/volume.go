@@ -249,6 +249,8 @@ func (p *planner) dataObstacle(t *api.Task, i int) string {
 		case standing.MayStart():
 		case standing.Cause == volume.MirrorFails: // its node tries again
 			work = cmp.Or(work, "the mirror "+name+", which "+standing.Cause.Text(n.Hostname))
+		case standing.Cause == volume.NodeUnheard:
+			work = cmp.Or(work, "the first report of node "+p.volumeRecords().Unheard().Hostname+", which may have the volume "+name)
 		default:
 			return api.ReasonNoNode.Text("the volume " + name + " " + standing.Cause.Text(n.Hostname))
 		}

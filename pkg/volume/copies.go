@@ -147,7 +147,7 @@ func (v *Volume) noteUse(u use) {
 		next := Copy{VolumeCopy: api.VolumeCopy{Node: u.node, Slot: u.slot, Used: created}}
 		if i := slices.IndexFunc(v.Copies, func(o Copy) bool { return o.Node == u.node && !o.Abandoned }); i >= 0 {
 			next.Content = v.Copies[i].Content // the same directory
-			next.Joined = numberAt(u.task.CreatedAt)
+			next.Known = numberAt(u.task.CreatedAt)
 		}
 		v.put(next)
 	}
@@ -224,6 +224,7 @@ func (r *Records) abandon(v *Volume, selected func(*Copy) bool) {
 	for i := range v.Copies {
 		if c := &v.Copies[i]; c.Slot != 0 && selected(c) {
 			c.Abandoned, c.Used, c.Services = true, r.lastPlaced(c), nil
+			c.giveUpMark(r.snap.Nodes[c.Node])
 		}
 	}
 }

@@ -36,7 +36,10 @@ func (r *Records) Dispute(name string, slot int) (dispute *Dispute) {
 	if !hasGeneration || r.IsMirrored(name) || r.IsCache(name) {
 		return nil
 	}
-	latest := max(v.latest(slot), c.Joined)
+	if n := r.stampedFor(v, slot); n != nil && r.isRestored() && !c.wasSeen() {
+		return &Dispute{Newer: n} // the slot's first task had its node before n was heard, and has made no volume yet
+	}
+	latest := max(v.latest(slot), c.Known)
 	var admitted uint64 // the newest generation that the copy's own node has heard of
 	if own := r.snap.Nodes[c.Node]; own != nil {
 		admitted = own.Info.Stamps[name].Latest
@@ -132,7 +135,7 @@ func (r *Records) anyDisputed(v *Volume) bool {
 // slotsWithUnknownData returns the slots whose data the state lacks, and that only the stamp of a replaced copy
 // tells about. No task starts anew until a node lists that data, or a user forgets the volume: it could erase that stamp.
 func (r *Records) slotsWithUnknownData(v *Volume) (slots []int) {
-	for _, id := range r.Listed(v.Name) {
+	for _, id := range slices.Concat(r.Listed(v.Name), r.markedSince(v)) {
 		n := r.snap.Nodes[id]
 		if _, own := n.Info.Stamps[v.Name]; own && !r.isRestored() { // the state knows all that this cluster has done
 			continue
@@ -146,6 +149,41 @@ func (r *Records) slotsWithUnknownData(v *Volume) (slots []int) {
 		}
 	}
 	return slots
+}
+
+// markedSince returns the nodes with only abandoned copies whose stamps tell of a successor that a restored state lacks.
+func (r *Records) markedSince(v *Volume) (nodes []api.NodeID) {
+	if !r.isRestored() || r.IsMirrored(v.Name) {
+		return nil
+	}
+	for _, c := range v.Copies {
+		n := r.snap.Nodes[c.Node]
+		if n == nil || slices.Contains(nodes, n.ID) {
+			continue
+		}
+		stamp := n.Info.Stamps[v.Name]
+		knows := func(o Copy) bool {
+			return o.Node == n.ID && (!o.Abandoned || max(o.Known, v.latest(o.Slot)) >= stamp.Latest)
+		}
+		if stamp.Latest > stamp.Number && !slices.ContainsFunc(v.Copies, knows) {
+			nodes = append(nodes, n.ID)
+		}
+	}
+	return nodes
+}
+
+// Unheard returns a ready node that has not listed its volumes since the cluster was restored or recovered, or nil. It
+// may have data that the state lacks. The wait ends with the node's report or its lease, or when its engine counts as silent.
+func (r *Records) Unheard() *api.Node {
+	if !r.isRestored() {
+		return nil
+	}
+	for _, n := range api.Sorted(r.snap.Nodes) {
+		if n.State == api.NodeReady && n.Info.EngineVersion == "" && !n.Info.EngineSilent {
+			return n
+		}
+	}
+	return nil
 }
 
 // isReported reports whether a node has a slot's data in this generation, or in a later one.

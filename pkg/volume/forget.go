@@ -34,7 +34,9 @@ func PlanForget(snap *api.Snapshot, volume string) ([]api.Change, *api.ForgetVol
 	}
 	v.sortCopies()
 	users := usersOf(snap, volume)
-	var away, idle, known []api.NodeID
+	var away []api.NodeID
+	idle := r.markedFor(v, r.slotsWithUnknownData(v))
+	known := slices.Clone(idle)
 	for _, c := range v.Copies {
 		if c.Abandoned || c.Slot == 0 {
 			continue
@@ -121,12 +123,23 @@ func (r *Records) forgetReplaced(v *Volume) {
 	lasting.Copies = slices.DeleteFunc(lasting.Copies, func(c Copy) bool { return c.Abandoned && r.snap.Nodes[c.Node] == nil }) // see followNode
 	unknown := r.slotsWithUnknownData(lasting)
 	awaits := func(slot int) bool { return slices.Contains(unknown, slot) && v.Current(slot) == nil }
+	marked := r.markedFor(lasting, slices.DeleteFunc(slices.Clone(unknown), func(slot int) bool { return !awaits(slot) }))
+	r.abandon(v, func(c *Copy) bool { return slices.Contains(marked, c.Node) })
 	for _, id := range r.Listed(v.Name) {
 		n := r.snap.Nodes[id]
 		if stamp := before.stampOn(n); stamp.Latest > stamp.Number && slices.ContainsFunc(stamp.Slots, awaits) && v.find(id, 1) == nil {
 			v.put(Copy{VolumeCopy: api.VolumeCopy{Node: id, Hostname: n.Hostname, Slot: 1, Used: 1, Reported: true, Abandoned: true}})
+			v.find(id, 1).giveUpMark(n)
 		}
 	}
+}
+
+// markedFor returns those of markedSince whose stamps are about one of these slots.
+func (r *Records) markedFor(v *Volume, slots []int) []api.NodeID {
+	isAwaited := func(slot int) bool { return slices.Contains(slots, slot) }
+	return slices.DeleteFunc(r.markedSince(v), func(id api.NodeID) bool {
+		return !slices.ContainsFunc(r.snap.Nodes[id].Info.Stamps[v.Name].Slots, isAwaited)
+	})
 }
 
 // forgetEarlierCluster is PlanForget for a volume whose newest data only the stamps of an earlier cluster tell about. The
@@ -162,7 +175,7 @@ func (v *Volume) waive(n *api.Node) {
 
 // isWaiver reports whether waive has made a record. followNode deletes it when the volume has new data.
 func (c *Copy) isWaiver() bool {
-	return c.Abandoned && c.Used == 1 && !c.Reported && c.Content == Content{}
+	return c.Abandoned && c.Used == 1 && !c.Reported && c.Generation.Number == 0
 }
 
 // usersOf returns the name of a task that uses the volume, by node.

@@ -127,6 +127,43 @@ func (r *Records) beginGenerations(v *Volume, now time.Time) {
 	}
 }
 
+// renumberJoined gives a directory a new number when a slot has joined it, and keeps its origin, as in a move. The slot's
+// earlier copy may have a higher number, and its stamp would lead the slot back in a restored state.
+func (r *Records) renumberJoined(v *Volume) {
+	for i := range v.Copies {
+		c := &v.Copies[i]
+		hasJoined := !c.Abandoned && c.Slot != 0 && c.Known > c.Generation.Number
+		if !hasJoined || !c.Stamped || r.Loss(v.Name, c.Node) != NoCause {
+			continue
+		}
+		if r.IsMirrored(v.Name) || r.Transfer(v.Name) != nil || r.anyDisputed(v) {
+			return
+		}
+		number := c.Known
+		for j := range v.Copies {
+			if o := &v.Copies[j]; o.Node == c.Node && !o.Abandoned {
+				o.Generation.Number, o.Stamped = number, false
+			}
+		}
+	}
+}
+
+// noteSuccessors lets each abandoned copy remember what has replaced it: the successor's record may be deleted first.
+func (v *Volume) noteSuccessors() {
+	for i := range v.Copies {
+		if c := &v.Copies[i]; c.Abandoned && v.latest(c.Slot) > c.Generation.Number {
+			c.Known = max(c.Known, v.latest(c.Slot))
+		}
+	}
+}
+
+// giveUpMark notes that no task waits for the newer data that the stamp on a copy's node tells about. n may be nil.
+func (c *Copy) giveUpMark(n *api.Node) {
+	if n != nil && n.Info.Stamps[c.Volume].Latest > c.Generation.Number {
+		c.Known = max(c.Known, n.Info.Stamps[c.Volume].Latest)
+	}
+}
+
 // latest returns the highest generation of a slot.
 func (v *Volume) latest(slot int) (number uint64) {
 	for _, c := range v.Copies {
@@ -223,8 +260,9 @@ func (r *Records) stampsOf(v *Volume) map[api.NodeID]api.VolumeStamp {
 		}
 	}
 	// The other slots can still be moved and restored, and only their stamps tell a restored state about that.
+	marked := r.markedSince(v)
 	maps.DeleteFunc(stamps, func(id api.NodeID, _ api.VolumeStamp) bool {
-		return slices.ContainsFunc(disputed, func(slot int) bool { return r.tellsOfSlot(v, id, slot) })
+		return slices.Contains(marked, id) || slices.ContainsFunc(disputed, func(slot int) bool { return r.tellsOfSlot(v, id, slot) })
 	})
 	return stamps
 }

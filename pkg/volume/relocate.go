@@ -54,7 +54,7 @@ func (v *Volume) shareContent(node api.NodeID, content Content) {
 
 // BeganDuring reports whether a task has started anew on the copy while a transfer ran: its source has lost the data.
 func (c *Copy) BeganDuring(t *api.Transfer) bool {
-	return max(c.Generation.Origin, c.Joined) > numberAt(t.Started)
+	return max(c.Generation.Origin, c.Known) > numberAt(t.Started)
 }
 
 // slotsOf returns the slots whose data a transfer replaces. A mirror has one content, also for the replicas that have

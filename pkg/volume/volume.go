@@ -61,9 +61,10 @@ type Content struct {
 	// Restored: the origin is a restore, or a return to earlier content. Base is the time of that content's backup.
 	Restored bool      `json:"restored,omitempty"`
 	Base     time.Time `json:"base,omitzero"`
-	// Joined is set if the slot has started in another slot's directory, whose generation may be older than the slot's
-	// earlier copies. It is the time of that start, in the unit of a generation's number.
-	Joined uint64 `json:"joined,omitempty"`
+	// Known is a number above Generation up to which a stamp tells nothing new about the slot. If the slot has started in
+	// another slot's directory, it is the time of that start. For an abandoned copy, it is the newest generation that has
+	// replaced the copy, or that was given up with it.
+	Known uint64 `json:"joined,omitempty"`
 }
 
 // Records has the volumes of a state.
@@ -151,6 +152,7 @@ func Step(snap *api.Snapshot, now time.Time) []api.Change {
 	r := Read(snap)
 	for _, v := range r.byName {
 		r.beginGenerations(v, now)
+		r.renumberJoined(v)
 		r.closePromises(v, now)
 	}
 	return r.changes()
@@ -176,6 +178,7 @@ func (r *Records) changes() (changes []api.Change) {
 
 func (r *Records) recordChanges() (changes []api.Change, _ error) {
 	for _, v := range r.All() {
+		v.noteSuccessors()
 		stored := r.stored[v.Name]
 		switch {
 		case len(v.Copies) == 0 && v.Policy == nil && len(v.Promises) == 0:

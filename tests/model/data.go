@@ -63,8 +63,6 @@ type ledger struct {
 	unknown bool
 	// beside is the copy that another service uses in the same slot.
 	beside *directory
-	// givenUp: that state has only abandoned copies of the replica.
-	givenUp bool
 	// first is the task that made the volume, until the managers hear of its start. It cannot have had clients before.
 	first api.TaskID
 }
@@ -191,8 +189,6 @@ var (
 		"orch knows a new volume from the moment when its node has reported it, usually within a second of the task's start.")
 	newerThanState = limit("newer-than-state", rowsKept, "guides/backup.md",
 		"If no node reports the newer data or a mark of it, the task starts on the old copy or with an empty volume.")
-	givenUpInState = limit("given-up-in-state", rowsKept, "guides/backup.md",
-		"A state that was saved after you gave up a volume, and before its next task started, starts that task empty again.")
 )
 
 // checkRows compares a task's volume with the rows that its predecessors have acknowledged.
@@ -209,7 +205,6 @@ func (w *world) checkRows(o opened, placed placement) {
 		return // each of two services may have its own copy
 	case l.beside == o.content && l.service != o.by.task.ServiceID: // the ledger's service is gone
 	case o.content.newest.has(l.newest), w.mayLose(o.replica, l):
-	case l.givenUp && w.wasGivenUp(o.replica, l, time.Time{}) && w.excuse(givenUpInState, o.replica):
 	case l.first != "" && l.home != o.content && w.excuse(unreportedStart, o.replica):
 	case l.unknown && !w.nodesTell(o, l, placed) && w.excuse(newerThanState, o.replica):
 	default:
@@ -226,15 +221,12 @@ func (w *world) checkRows(o opened, placed placement) {
 }
 
 // mayLose reports whether a command has given up a replica's rows.
-func (w *world) mayLose(r replica, l *ledger) bool { return w.wasGivenUp(r, l, l.since.at) }
-
-// wasGivenUp reports whether a command has given up a replica's data since a time.
-func (w *world) wasGivenUp(r replica, l *ledger, since time.Time) bool {
+func (w *world) mayLose(r replica, l *ledger) bool {
 	givesUp := func(a answer) bool {
 		abandons := slices.Contains(a.args, "--abandon-volumes") && (w.state.Nodes[l.node] == nil || a.is("leave"))
 		return a.is("volume forget", r.volume) || a.is("volume rm", r.volume) && w.isDeleted(r.volume, l.home) || abandons
 	}
-	return w.wasSaid(since, givesUp)
+	return w.wasSaid(l.since.at, givesUp)
 }
 
 // isDeleted reports whether a volume's directory is gone. A mirror that no task has used has its rows also in the plain data

@@ -57,8 +57,6 @@ func (w *world) rewindLedgers(before, after *api.Snapshot) {
 	for r, l := range w.data.ledgers {
 		current := records.Get(r.volume).Current(r.slot)
 		l.unknown = current == nil || w.whereIs(l.home) != r.volume+" on "+current.Hostname
-		isOfSlot := func(c volumerecords.Copy) bool { return c.Slot == r.slot }
-		l.givenUp = current == nil && slices.ContainsFunc(records.Get(r.volume).Copies, isOfSlot)
 	}
 }
 

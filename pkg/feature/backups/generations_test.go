@@ -20,6 +20,17 @@ import (
 // saveState returns a function that restores the present state on n3. The workers n1 and n2 survive with their volumes.
 // Each of edits changes the state just before it is saved.
 func (c *cluster) saveState(edits ...func()) (restore func()) {
+	restoreUnheard := c.saveStateUnheard(edits...)
+	return func() {
+		report := restoreUnheard()
+		report("n1")
+		report("n2")
+		c.loseContainers("n1")
+	}
+}
+
+// saveStateUnheard is saveState for a test that lets each worker send its first report.
+func (c *cluster) saveStateUnheard(edits ...func()) (restore func() (report func(api.NodeID))) {
 	for _, id := range []api.NodeID{"n1", "n2"} {
 		c.changeNode(id, func(n *api.Node) { n.Role = api.RoleWorker })
 	}
@@ -30,20 +41,29 @@ func (c *cluster) saveState(edits ...func()) (restore func()) {
 	save, err := c.store.Save()
 	c.must(err)
 	c.must(save(&file))
-	return func() {
+	return func() func(api.NodeID) {
 		survivors := c.snap().Nodes
 		c.store, c.planner = state.New(), reconcile.Planner{Steps: c.features.Steps()}
 		c.must(c.store.Restore(&file))
-		c.recover()
-		for _, id := range []api.NodeID{"n1", "n2"} {
+		c.recoverUnheard()
+		return func(id api.NodeID) {
 			c.changeNode(id, func(n *api.Node) { n.Info, n.State = survivors[id].Info, survivors[id].State })
 		}
-		c.loseContainers("n1")
 	}
 }
 
 // recover makes n3 the only manager, in a new Raft group.
 func (c *cluster) recover() {
+	before := c.snap().Nodes
+	c.recoverUnheard()
+	for id := range c.snap().Nodes {
+		c.changeNode(id, func(n *api.Node) { n.Info = before[id].Info })
+	}
+	c.settle()
+}
+
+// recoverUnheard is recover before any worker has reported.
+func (c *cluster) recoverUnheard() {
 	entry, err := state.Encode(leader.PlanAlone(c.snap(), c.snap().Nodes["n3"], 1, c.now))
 	c.must(err)
 	if refused := c.store.Apply(c.store.Index()+api.IndexLeap, entry); refused != nil {
@@ -555,4 +575,86 @@ func TestRestoredStateStartsNoAssignedTaskOnAnOldCopy(t *testing.T) {
 	if got := restored.Tasks[task.ID].Desired; got != api.DesiredStop {
 		t.Errorf("the task is to %s", got)
 	}
+}
+
+// The nodes of a restored state count as ready, but what the state has of their volumes is old.
+func TestFirstStartWaitsForTheNodesOfARestoredState(t *testing.T) {
+	for _, reports := range []bool{true, false} {
+		c := newCluster(t, "services: {web: {image: web, deploy: {replicas: 0}}}")
+		restore := c.saveStateUnheard()
+		c.must(c.deploy(strings.Replace(oneDatabase, "image: db,", "image: db, deploy: {placement: {constraints: [node.hostname == n2]}},", 1)))
+		report := restore()
+		report("n1")
+		c.must(c.deploy(oneDatabase))
+		c.runs()
+		if reports {
+			report("n2")
+			c.settle()
+			c.runs("shop_db.1 on n2")
+		} else {
+			c.setState("n2", api.NodeDown)
+			c.runs("shop_db.1 on n1")
+		}
+	}
+}
+
+// A task was lost with its node before it had made its volume. Then the machine with the data returns.
+func TestUnseenCopyYieldsToAStamp(t *testing.T) {
+	c := newCluster(t, "services: {web: {image: web, deploy: {replicas: 0}}}")
+	restore := c.saveStateUnheard()
+	c.must(c.deploy(strings.Replace(oneDatabase, "image: db,", "image: db, deploy: {placement: {constraints: [node.hostname == n2]}},", 1)))
+	report := restore()
+	report("n1")
+	c.setState("n2", api.NodeDown)
+	c.commit(volume.PlanHomes(c.snap(), []api.VolumeHome{{Volume: "shop_data", Slot: 1, Node: "n1"}}))
+	c.settle()
+	report("n2")
+	c.must(c.deploy(oneDatabase))
+	c.runs()
+	c.advises("orch volume use shop_data --node n2")
+}
+
+// The state was saved while the replica had no copy. Only the stamp of the forgotten copy tells of its next one.
+func TestForgottenCopyTellsOfItsSuccessor(t *testing.T) {
+	for _, returns := range []bool{true, false} {
+		c := newCluster(t, oneDatabase)
+		c.scale("shop_db", 0)
+		c.must(c.forget("shop_data"))
+		c.must(c.edit(draining("n1")))
+		restore := c.saveState()
+		c.scale("shop_db", 1)
+		c.runs("shop_db.1 on n2")
+		unreported := c.snap().Nodes["n2"].Info
+		c.wipe("n2")
+		restore()
+		c.scale("shop_db", 1)
+		c.runs()
+		if returns {
+			c.changeNode("n2", func(n *api.Node) { n.Info = unreported })
+			c.settle()
+		} else {
+			c.advises("orch volume forget shop_data")
+			c.must(c.forget("shop_data"))
+		}
+		c.runs("shop_db.1 on n2")
+	}
+}
+
+// The second replica's own copy is younger than the directory in which it goes on.
+func TestJoinedDirectoryOutranksTheEarlierCopy(t *testing.T) {
+	c := newCluster(t, "services: {web: {image: web, deploy: {replicas: 0}}}")
+	restore := c.saveState()
+	two := strings.Replace(oneDatabase, "image: db,", "image: db, deploy: {replicas: 2},", 1)
+	c.must(c.deploy(oneDatabase))
+	c.now = c.now.Add(time.Hour)
+	c.must(c.deploy(two))
+	c.runs("shop_db.1 on n1", "shop_db.2 on n2")
+	c.now = c.now.Add(time.Hour)
+	c.must(c.edit(draining("n3")))
+	c.must(c.edit(draining("n2")))
+	c.must(c.forget("shop_data"))
+	c.runs("shop_db.1 on n1", "shop_db.2 on n1")
+	restore()
+	c.must(c.deploy(two))
+	c.runs("shop_db.1 on n1", "shop_db.2 on n1")
 }
