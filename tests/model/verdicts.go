@@ -125,10 +125,17 @@ func (v *verdicts) noteMessage(m *news.Message, target api.Index) {
 	agrees := func(a *answers) bool { return slices.Contains(a.agreeingEvents(), m.Event) }
 	isExplained := slices.ContainsFunc(recent, agrees) // then it says nothing against the others
 	for _, a := range recent {
-		if agrees(a) || !isExplained {
+		if agrees(a) || !isExplained && !a.isUndoneLater(m) {
 			a.events = append(a.events, m.Event)
 		}
 	}
+}
+
+// isUndoneLater reports whether a message tells of a user's rollback of a release that had already ended.
+func (a *answers) isUndoneLater(m *news.Message) bool {
+	hasOtherCause := func(item news.Item) bool { return api.ReasonOf(item.Why) != api.ReasonRequested }
+	hasEnded := a.release.Outcome != api.ReleaseRunning
+	return hasEnded && m.Event == news.DeployRolledBack && !slices.ContainsFunc(m.Items, hasOtherCause)
 }
 
 // isEarlierFailure reports whether a message tells of the release before, in services that this one has left alone.
