@@ -123,8 +123,12 @@ func (w *world) checkChoice(t *api.Transfer) {
 		rows := w.data.snapshots[b.ID].rows
 		newer, foreign := b.At.After(v.Backup.At), chosen.Tags.Cluster != w.state.Cluster.ID
 		own := l != nil && b.Slot == v.Slots[0] && b.Cluster == w.state.Cluster.ID && l.newest.has(rows)
+		beganBefore := func(a answer) bool { // the backup has ended while the command ran
+			return a.is("volume restore", v.Name) && a.before != nil && volumerecords.BackupRecords.Encoded(a.before)[b.ID] == nil
+		}
 		switch {
 		case !own, b.Discarded, chosen.rows.has(rows), !newer && !foreign:
+		case w.wasSaid(time.Now(), beganBefore):
 		case namesSkipped && w.wasRewound(l.since.at) && w.excuse(undoneRestoreUnknown, v.Name):
 		default:
 			w.violate(newestOffered, "a restore of %s takes %.12s with %v, although %.12s has %v", v.Name, chosen.ID, chosen.rows, b.ID, rows)
