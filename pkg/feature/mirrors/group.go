@@ -63,6 +63,9 @@ func (g *group) plan(now time.Time) {
 	to := g.target(crowded)
 	to.ready = g.readyToSwitch(to.node)
 	for _, m := range g.members {
+		if g.seeksNode(m) && g.isUsable(to.node) && g.takesTasks(to.node) {
+			m.Primary = sideOf(g.snap.Nodes[to.node])
+		}
 		if reason := g.promotionReason(m, to); reason != "" {
 			g.failovers[m.Volume] = newFailover(m, reason, now)
 			promote(m)

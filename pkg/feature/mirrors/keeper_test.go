@@ -116,6 +116,8 @@ func (d *desk) CreateVolume(ctx context.Context, name, _ string, _ map[string]st
 	return d.content(name), os.MkdirAll(d.content(name), 0o700)
 }
 
+func (d *desk) VolumeUsers(context.Context, []string) ([]api.VolumeUser, error) { return nil, nil }
+
 func (d *desk) RemoveVolume(_ context.Context, name string) error {
 	if d.refusesRemoval != nil {
 		return d.refusesRemoval

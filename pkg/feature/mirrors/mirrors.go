@@ -3,6 +3,7 @@
 //
 //	deploy.go, preflight.go   a deploy asks for a mirror; offer.go finds one that a deploy could ask for
 //	plan.go, group.go         the leader's planner; placement.go chooses the nodes
+//	first_node.go             a new mirror leaves a node without room
 //	failover.go               why a second copy takes over
 //	held_open.go              the processes for which a switch has waited
 //	waits.go                  how long a drained or absent node keeps its copy

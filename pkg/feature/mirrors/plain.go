@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -58,19 +59,29 @@ func (c *localCopy) plainHasReturned(ctx context.Context) bool {
 	return c.primary.plain != nil && c.Info(ctx).Stamps[c.Name].Number > c.primary.plain.Number
 }
 
-// fillFromPlain formats the image, and copies the plain volume's files into it.
+// fillFromPlain formats the image, and copies the plain volume's files into it. The image comes first: a node without
+// room must not create the volume, because that would keep the mirror there.
 func (c *localCopy) fillFromPlain(ctx context.Context, m *api.Mirror, incomplete api.MirrorCopy) error {
-	plain, err := c.Engine.CreateVolume(ctx, c.Name, m.Stack, nil)
-	if err != nil {
-		return err
-	}
 	if err := c.SetNote(incomplete); err != nil {
 		return fmt.Errorf("mark the copy as incomplete: %w", err)
 	}
 	if err := c.Format(ctx, m.Size); err != nil {
+		return c.withRoom(err, m.Size)
+	}
+	plain, err := c.Engine.CreateVolume(ctx, c.Name, m.Stack, nil)
+	if err != nil {
 		return err
 	}
 	return c.Open(ctx, func(top string) error { return c.Machine.CopyContent(ctx, plain, filepath.Join(top, contentDir)) })
+}
+
+// withRoom replaces the error of a full disk by one with the free space.
+func (c *localCopy) withRoom(failure error, size int64) error {
+	room, err := c.Machine.Room()
+	if err != nil || !errors.Is(failure, syscall.ENOSPC) {
+		return failure
+	}
+	return fmt.Errorf("a copy needs %s, and the disk has only %s free for mirrors", overview.Bytes(size), overview.Bytes(max(room, 0)))
 }
 
 // copyContent copies a directory. A missing one counts as empty.
