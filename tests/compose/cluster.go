@@ -93,7 +93,7 @@ func (c *cluster) provide(req *api.DeployRequest) error {
 }
 
 // apply plans an edit, accepts its lapses, and lets all tasks start.
-func (c *cluster) apply(edit change.Edit) ([]change.Lapse, error) {
+func (c *cluster) apply(edit change.Edit) (*change.Plan, error) {
 	plan, err := change.Make(c.in, edit)
 	if err != nil {
 		return nil, err
@@ -103,5 +103,5 @@ func (c *cluster) apply(edit change.Edit) ([]change.Lapse, error) {
 		return nil, errors.New("the cluster does not come to rest")
 	}
 	c.in = future.Input
-	return plan.Lapses(), nil
+	return plan, nil
 }

@@ -39,7 +39,7 @@ func main() {
 	flag.StringVar(&opt.only, "only", "", "read only files with this `text` in OWNER/NAME/PATH, and print all that orch says about them")
 	flag.BoolVar(&opt.choose, "choose", false, "choose the files anew from the newest commits of the list's repositories")
 	flag.BoolVar(&opt.update, "update", false, "write the results into the list")
-	flag.BoolVar(&opt.warnings, "warnings", false, "print how often each warning is given")
+	flag.BoolVar(&opt.warnings, "warnings", false, "print each warning, and how many files get one about each key")
 	flag.BoolVar(&opt.questions, "questions", false, "print each question, and each refusal of the planner")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)

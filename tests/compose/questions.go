@@ -20,6 +20,8 @@ type questions struct {
 	nags []string
 	// refusal is the planner's reason to refuse one of the deploys, whatever the user accepts.
 	refusal error
+	// warnings are those of the first deploy's plan, on nodes with private addresses.
+	warnings []string
 }
 
 // question is a lapse of a first deploy.
@@ -68,7 +70,10 @@ func ask(project *compose.Project) (q questions) {
 			return questions{refusal: err}
 		}
 		q.nags = append(q.nags, nags...)
-		for _, l := range first {
+		if subnet == privateSubnet {
+			q.warnings = first.Consequences().Warnings
+		}
+		for _, l := range first.Lapses() {
 			id := string(l.Loss) + ":" + strings.TrimPrefix(l.Name, project.Stack+"_")
 			if !slices.ContainsFunc(q.first, func(known question) bool { return known.id == id }) {
 				q.first = append(q.first, question{Lapse: l, id: id, onlyPublic: subnet == publicSubnet})
@@ -81,7 +86,7 @@ func ask(project *compose.Project) (q questions) {
 }
 
 // deployThrice deploys a request, then the same again, and then the same with new tags of all images.
-func deployThrice(c *cluster, req *api.DeployRequest) (first []change.Lapse, nags []string, _ error) {
+func deployThrice(c *cluster, req *api.DeployRequest) (first *change.Plan, nags []string, _ error) {
 	if err := c.provide(req); err != nil {
 		return nil, nil, err
 	}
@@ -93,11 +98,11 @@ func deployThrice(c *cluster, req *api.DeployRequest) (first []change.Lapse, nag
 		name  string
 		image func(string) string
 	}{{"the same deploy again", sameImage}, {"a deploy with new tags", nextTag}} {
-		lapses, err := deploy(c, req, later.image)
+		plan, err := deploy(c, req, later.image)
 		if err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", later.name, err)
 		}
-		for _, l := range lapses {
+		for _, l := range plan.Lapses() {
 			nags = append(nags, later.name+" asks: "+l.Why)
 		}
 	}
@@ -105,7 +110,7 @@ func deployThrice(c *cluster, req *api.DeployRequest) (first []change.Lapse, nag
 }
 
 // deploy applies a copy of a request, as the leader receives it, with the images that image returns.
-func deploy(c *cluster, req *api.DeployRequest, image func(string) string) ([]change.Lapse, error) {
+func deploy(c *cluster, req *api.DeployRequest, image func(string) string) (*change.Plan, error) {
 	sent, err := json.Marshal(req)
 	if err != nil {
 		return nil, err

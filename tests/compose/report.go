@@ -21,7 +21,7 @@ type report struct {
 	refused  map[string][]string // files by result
 	shared   int                 // refused files that docker compose refuses too
 	misread  []string            // what orch reads otherwise than docker compose
-	warnings map[string]int      // files by warning
+	warnings warnings
 	details  strings.Builder
 	worse    []string
 	better   int
@@ -29,23 +29,19 @@ type report struct {
 }
 
 func newReport(opt options) *report {
-	return &report{opt: opt, refused: map[string][]string{}, warnings: map[string]int{}, tally: tally{byKind: map[string]int{}}}
+	return &report{opt: opt, refused: map[string][]string{}, warnings: warnings{byKey: map[string]int{}}, tally: tally{byKind: map[string]int{}}}
 }
 
 func (r *report) add(repository string, f entry, o outcome) {
 	name, result := repository+"/"+f.path, o.result()
 	r.files++
-	said := o.problems
 	if o.project != nil {
 		r.parsed++
-		said = o.project.Warnings
 		r.tally.add(name, f, o.asked)
 		for _, one := range o.misread {
 			r.misread = append(r.misread, name+": "+one)
 		}
-		for _, key := range keys(said) {
-			r.warnings[key]++
-		}
+		r.warnings.add(name, o)
 	} else {
 		about := name
 		if o.docker != nil {
@@ -55,7 +51,7 @@ func (r *report) add(repository string, f entry, o outcome) {
 		r.refused[result] = append(r.refused[result], about)
 	}
 	if r.opt.only != "" {
-		fmt.Fprintf(&r.details, "%s: %s\n%s\n", name, result, plain(said))
+		fmt.Fprintf(&r.details, "%s: %s\n%s\n", name, result, plain(o.problems))
 	}
 	switch {
 	case f.result == result || f.result == "":
@@ -78,19 +74,13 @@ func (r *report) print(out io.Writer) error {
 			fmt.Fprintln(out, "      ", name)
 		}
 	}
-	if r.opt.warnings {
-		for _, key := range slices.SortedFunc(maps.Keys(r.warnings), func(a, b string) int {
-			return cmp.Or(r.warnings[b]-r.warnings[a], strings.Compare(a, b))
-		}) {
-			fmt.Fprintf(out, "%4d with a warning: %s\n", r.warnings[key], key)
-		}
-	}
 	for _, one := range r.misread {
 		fmt.Fprintln(out, "otherwise than docker compose:", one)
 	}
 	fmt.Fprintf(out, "%d of %d files parsed (%.1f %%); docker compose refuses %d of the others too\n",
 		r.parsed, r.files, 100*float64(r.parsed)/float64(max(r.files, 1)), r.shared)
 	r.tally.print(out, r.opt.questions || r.opt.only != "")
+	r.warnings.print(out, r.opt.warnings || r.opt.only != "")
 	if better := r.better + r.tally.better; better > 0 && !r.opt.update {
 		fmt.Fprintf(out, "%d files are better than in the list; write that into it with -update\n", better)
 	}
