@@ -399,6 +399,7 @@ main() {
 		need_current_docker
 		need_postgresql
 		need_root postgres postgresql
+		need_root redis redis-server redis-tools
 		need_blog
 		;;
 	apps)

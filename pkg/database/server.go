@@ -10,6 +10,7 @@
 //	home.go       says which node a server waits for, if no named volume has its files; home_plan.go records that
 //	singleton.go  says which servers must be singletons
 //	place.go      says whether a change gives a server another directory, and whether that one has files
+//	redis.go      reads the arguments of a Redis
 //	advice.go     words the problems
 package database
 

@@ -183,7 +183,7 @@ var rules = map[string]rule{
 	"pkg/feature/addresshooks": {ours: feature("pkg/reboot")},
 	"pkg/feature/jobs":         {ours: feature("pkg/cron", "pkg/overview")},
 	"pkg/feature/backups":      {ours: feature("pkg/feature/backups/work", "pkg/backup", "pkg/cron", "pkg/overview", "pkg/reboot", "pkg/restic", "pkg/risk", "pkg/seal", "consensus/store")},
-	"pkg/feature/backups/work": {ours: []string{"pkg/api", "pkg/restic", "pkg/rpc", "pkg/tree"}, outside: []string{"github.com/gofrs/flock"}},
+	"pkg/feature/backups/work": {ours: []string{"pkg/api", "pkg/database", "pkg/restic", "pkg/rpc", "pkg/tree"}, outside: []string{"github.com/gofrs/flock"}},
 	"pkg/feature/builder":      {ours: feature()},
 	"pkg/feature/encryption":   {ours: feature()},
 	"pkg/feature/deployers":    {ours: feature(), outside: []string{"github.com/distribution/reference"}},

@@ -4,9 +4,10 @@ import (
 	_ "embed"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/database"
 )
 
-// A preset is the common script followed by its own. It takes one argument: dump, load or check.
+// A preset is the common script followed by its own. Its first argument is dump, load or check; for Redis, save.
 var (
 	//go:embed presets/common.sh
 	commonScript string
@@ -14,6 +15,8 @@ var (
 	mysqlScript string
 	//go:embed presets/postgres.sh
 	postgresScript string
+	//go:embed presets/redis.sh
+	redisScript string
 )
 
 // dumpCommands returns the command that writes a dump to its standard output, and the command that loads the dump
@@ -32,4 +35,9 @@ func presetCommand(kind api.DumpKind, action string) []string {
 		return []string{"sh", "-c", commonScript + script, string(kind), action}
 	}
 	return nil
+}
+
+// saveCommand returns the command that makes a task's Redis save its keys.
+func saveCommand(spec *api.TaskSpec) *api.Exec {
+	return &api.Exec{Command: []string{"sh", "-c", commonScript + redisScript, "redis", "save", database.RedisArguments(spec)}}
 }

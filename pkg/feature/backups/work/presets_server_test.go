@@ -21,13 +21,18 @@ import (
 // presetImage imports the image of a database, and returns its name.
 func presetImage(t *testing.T, app images.App) string {
 	t.Helper()
+	return importAs(t, app, "orch-test/preset-"+strings.ToLower(rand.Text()))
+}
+
+// importAs is presetImage with a given name.
+func importAs(t *testing.T, app images.App, name string) string {
+	t.Helper()
 	need.Root(t)
 	need.FromApt(t, string(app), app.Unpacked())
 	engine, err := client.New(client.FromEnv)
 	if err != nil {
 		t.Fatal(err)
 	}
-	name := "orch-test/preset-" + strings.ToLower(rand.Text())
 	t.Cleanup(func() {
 		engine.ImageRemove(context.Background(), name, client.ImageRemoveOptions{Force: true})
 		engine.Close()

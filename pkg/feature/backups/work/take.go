@@ -33,6 +33,8 @@ type source struct {
 	lock   *flock.Flock
 	backup api.VolumeBackup // is filled in step by step
 	copied tree.Baseline    // of its local copy
+	// savedAt is when its Redis was asked to save. The files may lack later writes. It is zero for other volumes.
+	savedAt time.Time
 }
 
 // takeBackup answers api.CallTakeBackup. Only its last response has backups.

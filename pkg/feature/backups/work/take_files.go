@@ -96,6 +96,9 @@ func (m *moment) take(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := m.saveMemories(ctx, users); err != nil {
+		return err
+	}
 	if err := m.flush(); err != nil {
 		return err
 	}
@@ -181,6 +184,9 @@ type pass struct {
 func (m *moment) save(ctx context.Context, s *source, p pass) error {
 	if err := s.noteEmptiness(ctx, p.dir); err != nil {
 		return err
+	}
+	if !s.savedAt.IsZero() {
+		p.at = s.savedAt
 	}
 	b := m.snapshot(s, p.at, "backing up "+s.Name)
 	b.Parent, b.Urgent, b.ShortID = p.parent, p.urgent, true

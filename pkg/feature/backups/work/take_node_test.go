@@ -39,7 +39,7 @@ type backupNode struct {
 func newBackupNode(t *testing.T, root string) *backupNode {
 	stores.Restic(t)
 	n := &backupNode{t: t, root: root, store: stores.Directory(t)}
-	n.worker = New(Config{Hostname: "n1", Engine: n, RunDir: t.TempDir(), CacheDir: t.TempDir(), Log: slog.New(slog.NewTextHandler(t.Output(), nil))})
+	n.worker = New(Config{Hostname: "n1", Engine: n, View: func() *api.Snapshot { return &api.Snapshot{} }, RunDir: t.TempDir(), CacheDir: t.TempDir(), Log: slog.New(slog.NewTextHandler(t.Output(), nil))})
 	t.Cleanup(func() {
 		if left, _ := os.ReadDir(n.worker.RunDir); len(left) > 0 {
 			t.Errorf("credentials remain: %v", left)

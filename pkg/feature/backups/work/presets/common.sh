@@ -1,5 +1,5 @@
 # The first part of each preset. A preset runs with POSIX sh in the database's container. $0 is its name, and $1 is
-# dump, load or check.
+# dump, load or check; for Redis, save.
 set -euf
 action=$1
 newline='
