@@ -64,6 +64,9 @@ func (d lostData) risksOf(svc *api.Service, staysDown bool) (risks []api.Risk) {
 				add(c.Volume, d.lostCopy(svc, c, staysDown))
 			}
 		}
+		if r := d.lostMemory(svc, m); r != nil {
+			add(m.Source, r)
+		}
 		if d.servesFiles(m) {
 			add(m.Source, d.lostFileServer(svc, m))
 		}

@@ -2,9 +2,7 @@ package risk
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/database"
@@ -67,21 +65,13 @@ func isUnused(snap *api.Snapshot, svc *api.Service, last *api.VolumeBackup) bool
 	return slices.ContainsFunc(svc.Spec.Task.Mounts, func(m api.Mount) bool { return m.Source == last.Volume && hasNoFiles(snap, svc, &m) })
 }
 
-// logsWrites matches the option with which Redis writes each change to a file.
-var logsWrites = regexp.MustCompile(`appendonly[ ="']+yes`)
-
-// mayKeepWritesInMemory reports whether a service is a Redis that, as far as its command tells, saves only snapshots.
-func mayKeepWritesInMemory(svc *api.Service) bool {
-	task := &svc.Spec.Task
-	return database.IsRedis(task) && !logsWrites.MatchString(strings.Join(task.Command, " "))
-}
-
 // questionOnFiles returns what is unknown about the data in the local volume of a service's mount, or "".
 func questionOnFiles(snap *api.Snapshot, svc *api.Service, m *api.Mount) string {
 	switch {
 	case !isOwnData(*m), m.ReadOnly:
-	case m.Target == "/data" && mayKeepWritesInMemory(svc):
-		return "whether the last writes of " + svc.Spec.Name + " are in " + m.Source + ": without --appendonly yes, Redis keeps them in memory for up to an hour"
+	case savesOnlySnapshots(svc, m): // see lostMemory
+	case maySaveOnlySnapshots(svc, m) && api.Mirrors.Encoded(snap)[m.Source] != nil:
+		return "whether the mirror " + m.Source + " gets each write of " + svc.Spec.Name + ": that needs appendonly yes in its settings"
 	case m.Target == "/data/configdb" && database.IsServer(&svc.Spec): // only a config server of MongoDB writes there
 	case hasNoFiles(snap, svc, m) && len(database.Read(snap, nil).MisplacedOf(svc)) == 0:
 		return "whether " + svc.Spec.Name + " writes to " + m.Target + ": the volume " + m.Source + " has no files yet"

@@ -90,7 +90,11 @@ func TestPublicImagesGetProtection(t *testing.T) {
 		{public.MongoDB, "/data/db", "/data/db", "environment: [PGDATA=/of/another/service]"},
 	}
 	for _, image := range public.All {
-		setups = append(setups, setup{image, image.Volumes[0], image.DataDir, ""})
+		var more string
+		if image.Name == public.Redis.Name { // see TestRedisOnAMirror
+			more = "command: --appendonly yes"
+		}
+		setups = append(setups, setup{image, image.Volumes[0], image.DataDir, more})
 	}
 	for _, tt := range setups {
 		t.Run(tt.image.Name+tt.dir, func(t *testing.T) {
@@ -226,7 +230,7 @@ func TestQuestionsOnFiles(t *testing.T) {
 	}{
 		{public.WordPress, "'db:/var/www/htm'", "", "whether blog_db writes to /var/www/htm: the volume blog_db has no files yet"},
 		{public.WordPress, "'db:/var/www/html'", "", ""},
-		{public.Redis, "'db:/data'", "", "whether the last writes of blog_db are in blog_db: without --appendonly yes, Redis keeps them in memory for up to an hour"},
+		{public.Redis, "'db:/data'", "", ""},
 		{public.Redis, "'db:/data'", "command: redis-server --appendonly yes", ""},
 	} {
 		c := newCluster(t, 3, 0)

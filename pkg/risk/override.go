@@ -143,6 +143,9 @@ func (o override) doubts(v *stackVolume) (lines yamlLines) {
 	if why := v.whyInVain(o.Snapshot); why != "" && o.records.Mirror(v.mount.Source) != nil {
 		lines.comment("The mirror cannot take over: %s.", why)
 	}
+	if savesOnlySnapshots(v.users[0], &v.mount) {
+		lines.comment("A backup has each write of %s. For a mirror to have them too, %s.", v.users[0].Spec.Name, logEachWrite)
+	}
 	if question := questionOnFiles(o.Snapshot, v.users[0], &v.mount); question != "" {
 		lines.comment("orch cannot know %s.", question)
 	}
