@@ -276,7 +276,7 @@ func (r *taskRunner) exited(ctx context.Context, t *api.Task, state api.Containe
 	status := api.TaskStatus{State: api.TaskComplete, ExitCode: state.ExitCode, ContainerID: state.ContainerID, OutOfMemory: state.OOMKilled}
 	switch {
 	case !state.SandboxRunning:
-		status.State, status.Message = api.TaskShutdown, "its node's container engine was stopped"
+		status.State, status.Message = api.TaskShutdown, api.EngineStopped
 	case r.restarts.unhealthy != "":
 		status.State, status.Message = api.TaskFailed, r.restarts.unhealthy
 	// OOMKilled may refer to a child process. The task itself can then continue and succeed.

@@ -224,6 +224,9 @@ const (
 	TaskOrphaned TaskState = "orphaned" // lost with its node
 )
 
+// EngineStopped is the message of a task that has ended together with its engine, as in a power cut.
+const EngineStopped = "its node's container engine was stopped"
+
 var taskStates = []TaskState{
 	TaskPending, TaskAssigned, TaskPreparing, TaskStarting, TaskRunning,
 	TaskComplete, TaskFailed, TaskRejected, TaskShutdown, TaskOrphaned,

@@ -255,6 +255,14 @@ func (t *Tracker) Leads(term uint64) bool {
 	return t.leads && t.term == term
 }
 
+// AllHeard returns when the leases end that this manager's term began with. Until then, a node may count as ready
+// although it lost power together with this manager.
+func (t *Tracker) AllHeard() time.Time {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.since.Add(unheardLease)
+}
+
 // Contact returns a node's last sign of life and the last index that it has acknowledged.
 func (t *Tracker) Contact(id api.NodeID) (seen time.Time, acked api.Index) {
 	t.mu.Lock()

@@ -22,6 +22,8 @@ type Input struct {
 	Now      time.Time
 	// Acked is the highest index that all live nodes have in their kernels.
 	Acked api.Index
+	// AllHeard is when each node has reported to this leader, or counts as down. It is zero in rehearsals.
+	AllHeard time.Time
 	// Fenced reports whether a lost or removed node has certainly stopped its singletons.
 	Fenced func(api.NodeID) bool
 	// SilentDaemons are the nodes for which updates keep a task; see isLastKnown.

@@ -14,7 +14,14 @@ import (
 type Planned struct {
 	Changes  []api.Change
 	Problems []string  // why allocations failed; the leader logs them
-	Wake     time.Time // when a Step has work although the state does not change; zero: never
+	Wake     time.Time // when a planner has work although the state does not change; zero: never
+}
+
+// wakeBy moves Wake forward to a time, unless that is zero or later.
+func (p *Planned) wakeBy(at time.Time) {
+	if !at.IsZero() && (p.Wake.IsZero() || at.Before(p.Wake)) {
+		p.Wake = at
+	}
 }
 
 // Step is the planner of a feature. It returns its changes, and the time at which it will have more although the
@@ -49,7 +56,8 @@ func (p *Planner) Plan(in orchestrator.Input) Planned {
 	allocations, problems := ipam.Plan(snap)
 	snap = snap.With(allocations)
 
-	placements := p.Scheduler.Plan(snap, in.Now)
+	placements, wake := p.Scheduler.InOrder(snap, p.Scheduler.Plan(snap, in.Now), in.Now, in.AllHeard)
+	planned.wakeBy(wake)
 	snap = snap.With(placements)
 
 	moves := p.Scheduler.Rebalance(snap, in.Now)
@@ -63,9 +71,7 @@ func (p *Planner) takeSteps(in orchestrator.Input) (planned Planned) {
 	for _, step := range p.Steps {
 		changes, wake := step(in.Snapshot.With(planned.Changes), in.Now, func() string { return string(in.NewID()) })
 		planned.Changes = api.Merge(planned.Changes, changes)
-		if !wake.IsZero() && (planned.Wake.IsZero() || wake.Before(planned.Wake)) {
-			planned.Wake = wake
-		}
+		planned.wakeBy(wake)
 	}
 	return planned
 }

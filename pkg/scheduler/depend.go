@@ -102,7 +102,7 @@ var conditionWords = map[api.DependencyCondition]string{
 
 // begun reports whether a task of the current spec has ever had a node. Dependencies matter only
 // before that: for the first start and for updates. Restarts and further replicas ignore them, as
-// with Docker. Each run of a job with triggers is a first start.
+// with Docker, but see InOrder. Each run of a job with triggers is a first start.
 func (p *planner) begun(svc *api.Service) bool {
 	if svc.Spec.Job != nil {
 		return false
