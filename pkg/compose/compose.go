@@ -38,8 +38,8 @@ type Options struct {
 	// those named by env_file, label_file, include, extends, secrets, configs and
 	// security_opt.
 	WorkingDir string
-	// Deployed returns the cluster's services, whose labels may define middlewares and routers. Load calls
-	// Deployed only for files that need those labels, or if the stack is named like a service. If Deployed is nil, other stacks are ignored.
+	// Deployed returns the cluster's services. Their labels may define middlewares and routers, and a service without a
+	// restart key keeps its policy. Load calls Deployed only for files that need it. If Deployed is nil, the cluster counts as empty.
 	Deployed func() ([]api.Service, error)
 	// Enable names a service whose profiles are enabled too.
 	Enable string
@@ -70,6 +70,8 @@ type Project struct {
 	Disabled []string
 	// Unscaled lists the services, by full name, for which the files name no number of replicas.
 	Unscaled []string
+	// SetUpScripts lists the new services, by full name, that complete with exit code 0 although they have no restart key.
+	SetUpScripts []string
 	// Unvetted: the files have a restricting key that orch ignores, because release 0.6.0 may have deployed it.
 	Unvetted bool
 	// Variables says which settings come from variables. It is not sorted.
@@ -130,6 +132,7 @@ func Load(ctx context.Context, stack string, sources []Source, opts Options) (*P
 
 	files := &scan{env: env, dir: opts.WorkingDir, places: map[string]place{}, read: map[string]reading{}, unset: map[string][]string{}, jobs: map[string]bool{}}
 	files.overrides = newOverrides()
+	files.parsed, files.extended = map[string][]*yaml.Node{}, map[string]bool{}
 	files.envWarnings = opts.EnvWarnings
 	files.made, files.hasUse = map[string][]madeValue{}, map[api.VariableUse]bool{}
 	for _, s := range sources {

@@ -29,8 +29,9 @@ type converter struct {
 	builds    map[string]bool // services whose images are in project.Builds
 	buildsUse map[string]bool // secrets that builds use, by their key
 
-	awaited map[string]bool   // services that others wait for to complete
-	linked  map[string][]link // links that define an alias, by the service that gets it
+	awaited        map[string]bool   // services that others wait for to complete
+	awaitedHealthy map[string]bool   // services that others wait for to be healthy
+	linked         map[string][]link // links that define an alias, by the service that gets it
 	// ambiguous are the aliases of links that are also a name of another service.
 	ambiguous map[string]bool
 	routeAt   map[string][]string // the place of each HTTP route, by service
@@ -74,6 +75,7 @@ func (c *converter) convert() {
 	c.unscaled()
 	c.labelRoutes()
 	c.checkRoutes()
+	c.setUpScripts()
 	c.blindProxies()
 	c.backups()
 	c.hooks()

@@ -76,6 +76,7 @@ func awaitedRestart(in types.ServiceConfig, given api.RestartCondition) api.Rest
 // relations records what services say about others, so that each service is visited once.
 func (c *converter) relations() {
 	c.awaited, c.linked, c.ambiguous = map[string]bool{}, map[string][]link{}, map[string]bool{}
+	c.awaitedHealthy = map[string]bool{}
 	owners := map[string][]string{} // services by each of their names
 	for name, s := range c.model.Services {
 		for _, own := range ownNames(name, s) {
@@ -85,8 +86,11 @@ func (c *converter) relations() {
 	for _, name := range api.SortedKeys(c.model.Services) {
 		s := c.model.Services[name]
 		for on, dependency := range s.DependsOn {
-			if dependency.Condition == types.ServiceConditionCompletedSuccessfully {
+			switch dependency.Condition {
+			case types.ServiceConditionCompletedSuccessfully:
 				c.awaited[on] = true
+			case types.ServiceConditionHealthy:
+				c.awaitedHealthy[on] = true
 			}
 		}
 		for _, text := range s.Links {

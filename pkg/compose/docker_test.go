@@ -50,6 +50,9 @@ services:
 	}
 	for _, is := range got.Services {
 		service := plainService(is.Alias)
+		if is.Alias != "probed" && is.Alias != "loop" { // the file uses restart, so the others are set-up scripts
+			service.Restart.Condition = api.RestartOnFailure
+		}
 		if change := want[is.Alias]; change != nil {
 			change(&service)
 		}

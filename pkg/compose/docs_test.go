@@ -31,7 +31,7 @@ func limits() []api.Limit {
 		{Of: "compose file", Most: input.MaxText, Instead: splitFile},
 		{Of: "compose file", What: "values, each alias counted in full", Most: maxNodes, Instead: splitFile},
 		{Of: "compose file", What: "levels of nesting", Most: maxDepth, Instead: lessDeep},
-		{Of: "deploy", What: "files that others name (`include`, `extends`)", Most: maxFiles, Instead: joinFiles},
+		{Of: "deploy", What: "distinct files that others name (`include`, `extends`)", Most: maxFiles, Instead: joinFiles},
 		{Of: "deploy, all changes together", Most: consensus.MaxEntry, Instead: "deploy the stack in parts, each from a file with some of its services"},
 	}, api.Limits())
 }

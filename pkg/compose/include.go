@@ -18,7 +18,7 @@ import (
 	"github.com/orch-dev/orch/pkg/input"
 )
 
-// maxFiles limits the number of files in one deploy.
+// maxFiles limits the number of distinct files in one deploy.
 const maxFiles = 200
 
 const joinFiles = "join small files"
@@ -30,7 +30,9 @@ type source struct {
 	dir  string  // absolute; relative paths in the file start here
 	by   *source // file that refers to this one; nil for a file of the command line
 
-	content []byte
+	roots    []*yaml.Node // the top level of each document
+	isRepeat bool         // an earlier reference has named the file
+	service  string       // the service that is extended; "" if the whole file is scanned
 }
 
 // include scans the files that a file includes; root is the file's top level. Included
@@ -53,7 +55,7 @@ func (s *scan) include(root *yaml.Node) {
 		}
 		for k, n := range names {
 			file := s.follow(n, at, s.interpolated(n))
-			if file == nil {
+			if file == nil || s.includesItself(n, at, file) {
 				continue
 			}
 			if k == 0 {
@@ -64,6 +66,20 @@ func (s *scan) include(root *yaml.Node) {
 			s.within(file, env, s.root)
 		}
 	}
+}
+
+// includesItself reports whether a file is among those that include it, and records that problem.
+func (s *scan) includesItself(n *yaml.Node, at string, file *source) bool {
+	round := []string{file.name}
+	for by := file.by; by != nil; by = by.by {
+		round = append(round, by.name)
+		if by.path == file.path {
+			slices.Reverse(round)
+			s.fail(n, at, "files refer to each other: "+strings.Join(round, " -> "), "")
+			return true
+		}
+	}
+	return false
 }
 
 // includedEnv returns the environment of included files: the including file's, plus the
@@ -90,33 +106,6 @@ func (s *scan) includedEnv(item *yaml.Node, at, dir string) map[string]string {
 	return env
 }
 
-// extends scans the service of another file that the service at path extends. Its keys are
-// recorded at path.
-func (s *scan) extends(value *yaml.Node, path string) {
-	from, service := field(value, "file"), field(value, "service")
-	if from == nil || service == nil {
-		return // the same file, which is scanned anyway
-	}
-	at := below1(path, "extends.file")
-	file := s.follow(from, at, s.interpolated(from))
-	if file == nil {
-		return
-	}
-	file.dir = filepath.Dir(file.path)
-	name := s.interpolated(service)
-	base := s.base
-	s.base = true
-	s.within(file, s.env, func(root *yaml.Node) {
-		n := field(field(root, "services"), name)
-		if n == nil || n.Kind != yaml.MappingNode {
-			s.fail(root, at, fmt.Sprintf("the file has no service %q", name), "")
-			return
-		}
-		s.mapping(n, path, "services.*")
-	})
-	s.base = base
-}
-
 // follow reads the file that n, at a path, refers to. It returns nil if that fails, and
 // records the problem.
 func (s *scan) follow(n *yaml.Node, at, name string) *source {
@@ -128,16 +117,13 @@ func (s *scan) follow(n *yaml.Node, at, name string) *source {
 		s.fail(n, at, name+" is not a local file", "download it and give its path")
 		return nil
 	}
-	round := []string{file.name}
-	for by := s.current; by != nil; by = by.by {
-		round = append(round, by.name)
-		if by.path == file.path {
-			slices.Reverse(round)
-			s.fail(n, at, "files refer to each other: "+strings.Join(round, " -> "), "")
-			return nil
-		}
+	if s.nodes > maxNodes { // reported already
+		return nil
 	}
-	if s.files++; s.files > maxFiles {
+	if file.roots, file.isRepeat = s.parsed[file.path]; file.isRepeat {
+		return file
+	}
+	if len(s.parsed) == maxFiles {
 		s.fail(n, at, fmt.Sprintf("more than %d files", maxFiles), joinFiles)
 		return nil
 	}
@@ -145,11 +131,15 @@ func (s *scan) follow(n *yaml.Node, at, name string) *source {
 		s.fail(n, at, name+" is a pipe or a device", "use a regular file: it is read more than once")
 		return nil
 	}
-	var err error
-	if file.content, err = input.ReadFile(file.path, input.MaxText); err != nil {
+	content, err := input.ReadFile(file.path, input.MaxText)
+	if err != nil {
 		s.fail(n, at, cannotRead(file.path, s.dir, err), "")
 		return nil
 	}
+	s.current = file
+	s.documents(content, func(root *yaml.Node) { file.roots = append(file.roots, root) })
+	s.current = file.by
+	s.parsed[file.path] = file.roots
 	return file
 }
 
@@ -161,12 +151,20 @@ func isStream(path string) bool {
 }
 
 // within scans the documents of a file with choose, then returns to the file that referred
-// to it.
+// to it. A repeated file counts towards the size of that file, as an alias does.
 func (s *scan) within(file *source, env map[string]string, choose func(root *yaml.Node)) {
 	outer, outerEnv, nodes := s.current, s.env, s.nodes
-	s.current, s.env, s.nodes = file, env, 0
-	s.documents(file.content, choose)
-	s.current, s.env, s.nodes = outer, outerEnv, nodes
+	s.current, s.env = file, env
+	if !file.isRepeat {
+		s.nodes = 0
+	}
+	for _, root := range file.roots {
+		choose(root)
+	}
+	if !file.isRepeat && s.nodes <= maxNodes { // too many end the scan
+		s.nodes = nodes
+	}
+	s.current, s.env = outer, outerEnv
 }
 
 // documents calls choose with the top level of each document.

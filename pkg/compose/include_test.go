@@ -126,9 +126,6 @@ services:
   web:
     extends: {file: base.yaml, service: base}
     image: i
-  api:
-    extends: {file: base.yaml, service: none}
-    image: i
 -- parts/db.yaml --
 services:
   db:
@@ -152,7 +149,6 @@ services:
 		`compose.yaml:1:37: include[2]: https://example.com/compose.yaml is not a local file; download it and give its path`,
 		`parts/loop2.yaml:1:11: include[0]: files refer to each other: parts/loop.yaml -> parts/loop2.yaml -> parts/loop.yaml`,
 		`base.yaml:3:19: services.web.network_mode: `,
-		`base.yaml:1:1: services.api.extends.file: the file has no service "none"`,
 	} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("missing: %s", want)

@@ -158,7 +158,7 @@ var serviceRules = []rule{
 	{"services.*.pull_policy", differs, "applies on deploy, for all nodes; without it, each deploy looks the image up again. Services with build are always built, unless the policy is always and the registry has the image. Without build, always fails the deploy if the registry refuses the login"},
 	{"services.*.pull_refresh_after", honoured, ""},
 	{"services.*.read_only", honoured, ""},
-	{"services.*.restart", differs, `without it, tasks start again after every exit, as in Docker Swarm; "no" runs a task once`},
+	{"services.*.restart", differs, `without it, tasks start again after every exit, as in Docker Swarm, except for [set-up scripts](scheduling.md#set-up-scripts); "no" runs a task once`},
 	{"services.*.runtime", honoured, ""},
 	{"services.*.scale", honoured, ""},
 	{"services.*.security_opt", differs, "no-new-privileges, label, apparmor and seccomp; orch deploy reads the file of a seccomp profile"},

@@ -113,7 +113,7 @@ func (c *converter) deployedServices() []api.Service {
 		var err error
 		c.askDeployed = nil
 		if c.deployed, err = ask(); err != nil {
-			c.failAt("services", "cannot read the labels of other stacks: "+err.Error(), "")
+			c.failAt("services", "cannot read the deployed services: "+err.Error(), "")
 		}
 	}
 	return c.deployed

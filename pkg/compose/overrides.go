@@ -43,7 +43,7 @@ var (
 func (s *scan) replace(value *yaml.Node, at, pattern string) {
 	value = anchored(value)
 	switch {
-	case s.base: // an extended service replaces nothing
+	case s.inBase(): // an extended service replaces nothing
 	case value.Tag == tagReset || value.Tag == tagOverride:
 		s.overrides.trees[s.written(at)] = len(s.warnings)
 	case value.ShortTag() == "!!null":
@@ -72,7 +72,7 @@ func (s *scan) item(n *yaml.Node, at, path, pattern string) {
 		return
 	}
 	setting := s.written(below1(path, name))
-	if !s.base {
+	if !s.inBase() {
 		s.overrides.scalars[setting] = first
 	}
 	for i := first; i < len(s.warnings); i++ {

@@ -36,8 +36,8 @@ type scan struct {
 	env         map[string]string
 	envWarnings []Problem // see Options
 	current     *source
-	base        bool // scanning an extended service, whose keys can be overridden
-	files       int  // number of files that other files refer to
+	parsed      map[string][]*yaml.Node // the documents of the files that other files refer to, by path
+	extended    map[string]bool         // services that a service of the same file extends
 	nodes       int
 	active      []*yaml.Node // anchors being followed
 	places      map[string]place
@@ -327,7 +327,7 @@ func (s *scan) key(key, value *yaml.Node, path, pattern string) {
 
 // place records the position of the value at a path.
 func (s *scan) place(at string, n *yaml.Node) {
-	if _, known := s.places[at]; known && s.base {
+	if _, known := s.places[at]; known && s.inBase() {
 		return
 	}
 	s.places[at] = place{s.current.name, n.Line, n.Column}

@@ -25,7 +25,7 @@ type reading struct {
 
 // note records the value at a path for later messages.
 func (s *scan) note(path, pattern string, r reading) {
-	if _, known := s.read[path]; known && s.base {
+	if _, known := s.read[path]; known && s.inBase() {
 		return
 	}
 	if mayBeSecret(pattern) {
