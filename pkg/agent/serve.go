@@ -65,12 +65,16 @@ func (w *chunkWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// ServePaths lets managers find and create paths that are missing on the node.
-func ServePaths(mux *rpc.Mux, exists func(path string) bool, create func(ctx context.Context, path string) error) {
+// ServePaths lets managers find the paths that are missing or empty on the node. A leader of 0.6.0 also creates them.
+func ServePaths(mux *rpc.Mux, look func(path string) (exists, isEmpty bool), create func(ctx context.Context, path string) error) {
 	rpc.Serve(mux, api.CallMissingPaths, func(ctx context.Context, req *api.Paths) (*api.Paths, error) {
 		missing := &api.Paths{}
 		for _, path := range req.Paths {
-			if exists(path) {
+			exists, isEmpty := look(path)
+			if isEmpty {
+				missing.Empty = append(missing.Empty, path)
+			}
+			if exists {
 				continue
 			}
 			if !req.Create {

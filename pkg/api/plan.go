@@ -123,7 +123,7 @@ type Outage struct {
 
 // VolumeUse is what happens to a node's copy of a local volume.
 type VolumeUse struct {
-	Volume    string     `json:"volume"` // the name; for an anonymous volume, its mount point
+	Volume    string     `json:"volume"` // the name; for an anonymous volume, its mount point; for a node's directory, its path
 	Anonymous bool       `json:"anonymous,omitempty"`
 	Node      string     `json:"node"` // hostname
 	Service   string     `json:"service"`
@@ -151,5 +151,5 @@ type WaitingTask struct {
 	Node   string `json:"node,omitempty"`
 }
 
-// AwaitsNamedVolume reports whether a move of a volume would end the wait. Volume can also be the path of a database.
+// AwaitsNamedVolume reports whether a move of a volume would end the wait. Volume can also be a path.
 func (w WaitingTask) AwaitsNamedVolume() bool { return w.Volume != "" && w.Volume[0] != '/' }

@@ -50,7 +50,7 @@ type Service struct {
 	// key is then new if it appears, and is refused. Release 0.6.0 has deployed these keys with a warning.
 	Vetted bool `json:"vetted,omitempty"`
 
-	// SharedPaths are the node paths with a database's files that are on a network file system, in Spec and Previous.
+	// SharedPaths are the node paths with the service's data that are on a network file system, in Spec and Previous.
 	// The leader has asked the nodes.
 	SharedPaths []string `json:"sharedPaths,omitempty"`
 

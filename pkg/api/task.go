@@ -40,6 +40,8 @@ type Task struct {
 	WaitsFor TaskID `json:"waitsFor,omitempty"`
 	// Expects has the data that the task must find on its node. It is set together with the node.
 	Expects []ExpectedVolume `json:"expects,omitempty"`
+	// Creates has the sources of bind mounts that the node creates if they are missing. It is set together with the node.
+	Creates []string `json:"creates,omitempty"`
 	// MustBeReachable is set for a task of an update whose earlier version has served clients. The task fails if it
 	// listens only on loopback.
 	MustBeReachable bool `json:"mustBeReachable,omitempty"`
@@ -339,4 +341,10 @@ type Endpoint struct {
 	// Closed is set for a draining endpoint whose task is about to get its stop signal, or has got it. New clients then
 	// wait for the successor. An open one gets them while its service has no ready task.
 	Closed bool `json:"closed,omitempty"`
+}
+
+// HasStarted reports whether a task may have written to its mounts.
+func (t *Task) HasStarted() bool {
+	calledOff := t.Status.State == TaskShutdown && t.Status.ContainerID == ""
+	return !t.Status.State.Before(TaskStarting) && t.Status.State != TaskRejected && !calledOff
 }

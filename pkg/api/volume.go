@@ -127,6 +127,22 @@ func OnFileServer(driver string, options map[string]string) bool {
 // NamedVolume reports whether the mount is a named volume.
 func (m *Mount) NamedVolume() bool { return m.Type == MountVolume && m.Source != "" }
 
+// NodePath returns the node's path that the mount shows, also as a volume of the local driver; "" if there is none.
+func (m *Mount) NodePath() string {
+	if m.Type == MountBind {
+		return m.Source
+	}
+	device := m.DriverOptions["device"]
+	if device == "" || (m.Driver != "" && DriverName(m.Driver) != "local") {
+		return ""
+	}
+	options := strings.Split(m.DriverOptions["o"], ",")
+	if slices.Contains(options, "bind") || slices.Contains(options, "rbind") {
+		return device
+	}
+	return ""
+}
+
 // CacheLabel marks a volume whose data may be lost, if its value is "true".
 const CacheLabel = "orch.cache"
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/home"
 )
 
 // warnAnonymous warns about a changed service whose tasks lose the data in anonymous volumes if they move
@@ -15,7 +15,7 @@ import (
 func warnAnonymous(snap *api.Snapshot, svc *api.Service) []string {
 	// A task that waits for the node of its named volume finds its anonymous volumes there, too.
 	staysFor := func(m api.Mount) bool { return isWaitedFor(m) && api.Mirrors.Encoded(snap)[m.Source] == nil }
-	stays := slices.ContainsFunc(svc.Spec.Task.Mounts, staysFor) || database.HomeOf(snap, svc, 1) != nil
+	stays := slices.ContainsFunc(svc.Spec.Task.Mounts, staysFor) || len(home.Of(snap, svc, 1)) > 0
 	if stays || svc.Spec.Mode.Global() || svc.Spec.Task.Attended != nil {
 		return nil
 	}

@@ -19,7 +19,7 @@ func (p *Plan) consequencesOf(r *rehearsal) api.Consequences { return p.foresee(
 func (f *forecast) consequences() api.Consequences {
 	c := api.Consequences{Warnings: slices.Clone(f.plan.warnings)}
 	c.Steps, c.Outages, c.Partial = f.steps(), f.outages(), f.partial
-	c.Volumes = f.volumes()
+	c.Volumes = append(f.volumes(), f.directories()...)
 	if !f.partial {
 		c.Waiting = f.waiting()
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/compose"
-	"github.com/orch-dev/orch/pkg/database"
+	"github.com/orch-dev/orch/pkg/home"
 )
 
 const runsOnN1 = "shop_db.1 postgres:17 on n1"
@@ -88,10 +88,13 @@ func TestDatabaseInAPathWaitsForItsNode(t *testing.T) {
 
 func TestOtherTasksInAPathMove(t *testing.T) {
 	for name, service := range map[string]string{
-		"a shared path":   postgres("db", "/mnt/db"),
-		"a singleton":     postgres("db", "/srv/db", "x-orch: {singleton: true}"),
-		"many writers":    postgres("db", "/srv/db", "deploy: {labels: [orch.writers=many]}"),
-		"another program": "db: {image: 'postgres:17', volumes: ['/srv/db:/uploads']}",
+		"a shared path":     postgres("db", "/mnt/db"),
+		"a singleton":       postgres("db", "/srv/db", "x-orch: {singleton: true}"),
+		"many writers":      postgres("db", "/srv/db", "deploy: {labels: [orch.writers=many]}"),
+		"only reading":      "db: {image: 'postgres:17', volumes: ['/srv/db:/uploads:ro']}",
+		"logs":              "db: {image: 'postgres:17', volumes: ['/srv/db:/var/log/db']}",
+		"settings":          "db: {image: 'postgres:17', volumes: ['/srv/db.conf:/etc/db.conf']}",
+		"the system's path": "db: {image: 'postgres:17', volumes: ['/run/dbus:/run/dbus']}",
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, 2, 1)
@@ -285,7 +288,7 @@ func TestDatabaseInAPathWaitsBesideANamesake(t *testing.T) {
 			t.Errorf("%s has gone to the other machine", task.Name())
 		}
 	}
-	c.followWayOut(database.HomeOf(c.snap(), c.snap().ServiceByName("shop_db"), 1).WayOut(), "n2")
+	c.followWayOut(home.Of(c.snap(), c.snap().ServiceByName("shop_db"), 1)[0].WayOut(), "n2")
 	if live := c.live(); !slices.Contains(live, "shop_db.1 postgres:17 on namesake") {
 		t.Errorf("after the way out: %q", live)
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/database"
+	"github.com/orch-dev/orch/pkg/home"
 )
 
 // reportFiles reports the volumes of the running tasks, as their nodes do.
@@ -25,7 +26,7 @@ func (c *cluster) reportFiles(anonymous string, files api.VolumeFiles) {
 func (c *cluster) misplace(image, source, target, dir string) {
 	c.do(c.file(shop(db(image, source+":"+target))))
 	c.reportFiles(dir, api.VolumeFiles{Filled: api.MountPoints(dir), Empty: api.MountPoints(target)})
-	if database.HomeOf(c.snap(), c.snap().ServiceByName("shop_db"), 1) == nil {
+	if home.AnonymousOf(c.snap(), c.snap().ServiceByName("shop_db")) == nil {
 		c.t.Fatal("the database has no home")
 	}
 }
@@ -112,7 +113,7 @@ func TestHomeEndsWithANewDirectory(t *testing.T) {
 	c.commit(deploy.Changes...)
 	c.settle()
 	c.reportFiles(pgData, api.VolumeFiles{Filled: home + ", " + pgData, PGData: home + "/pg"})
-	if h := database.HomeOf(c.snap(), c.snap().ServiceByName("shop_db"), 1); h != nil {
+	if h := home.AnonymousOf(c.snap(), c.snap().ServiceByName("shop_db")); h != nil {
 		t.Errorf("it still waits for %v", h)
 	}
 }

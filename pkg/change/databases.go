@@ -55,18 +55,6 @@ func (p *Plan) refuseConflict(c database.Conflict) error {
 	return api.Errorf(api.CodeConflict, "%v: two servers on one directory destroy the data. %s. If they may share it, %s", c, advice, c.Directory.HowToAllow())
 }
 
-// noteSharedPaths stores what the nodes have said about the paths of the plan's services.
-func (p *Plan) noteSharedPaths() {
-	state := database.Read(p.in.Snapshot, p.survey.Paths)
-	for _, svc := range p.services() {
-		if paths := state.SharedPaths(svc); !slices.Equal(paths, svc.SharedPaths) {
-			next := *svc
-			next.SharedPaths = paths
-			p.Add(api.Change{Service: &next})
-		}
-	}
-}
-
 // warnMirrorReplicas warns when the replicas of a program other than a known database begin to share a mirror.
 func (p *Plan) warnMirrorReplicas() {
 	for _, svc := range p.services() {

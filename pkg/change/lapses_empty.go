@@ -8,6 +8,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/home"
 )
 
 // findEmptyPlaces finds the services that go on, and get an empty place where they had files.
@@ -40,12 +41,12 @@ func (p *Plan) findRemovedDatabases() {
 		if o.Action != api.ActionRemoved || !database.StartsServer(&svc.Spec) {
 			continue
 		}
-		home := database.HomeOf(p.in.Snapshot, svc, 1)
+		files := home.AnonymousOf(p.in.Snapshot, svc)
 		isRenamed := slices.ContainsFunc(p.services(), func(next *api.Service) bool { return succeeds(svc, next) })
-		if home == nil || home.Owner == "" || isRenamed {
+		if files == nil || isRenamed || !database.HasMountForFiles(&svc.Spec.Task) {
 			continue
 		}
-		cause := fmt.Sprintf("its files are not in its named volume, but in the anonymous one at %s on %s", home.Path, home.Hostname)
+		cause := fmt.Sprintf("its files are not in its named volume, but in the anonymous one at %s on %s", files.Path, files.Hostname)
 		p.Lapse(Lapse{
 			Loss: LossDatabase, Kind: api.KindService, Name: svc.Spec.Name, Stack: svc.Stack, State: "removed with its database", Cause: cause,
 			Why: fmt.Sprintf("the database of %s is deleted three days after the service: %s", svc.Spec.Name, cause),

@@ -10,6 +10,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/home"
 )
 
 // Move says that a service will look for its files in another place. From equals To if the service keeps a path, but
@@ -41,7 +42,7 @@ func (m Move) String() string {
 // Moves returns the places that next, a later form of a service, exchanges for others. snap is the state with old.
 // Caches do not count, and nor do anonymous volumes, except for a database or Redis.
 func Moves(snap *api.Snapshot, old, next *api.Service) (moves []Move) {
-	relocation, relocated := database.Relocated(snap, old, next)
+	relocation, relocated := database.Relocated(home.AnonymousOf(snap, old), old, next)
 	if relocated {
 		moves = append(moves, Move{Relocation: relocation, IsDatabase: true})
 	}

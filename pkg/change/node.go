@@ -5,9 +5,8 @@ import (
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
-	"github.com/orch-dev/orch/pkg/volume"
+	"github.com/orch-dev/orch/pkg/home"
 )
 
 // UpdateNode changes a node's role, availability and labels.
@@ -67,7 +66,7 @@ func (e Leave) apply(p *Plan) error {
 	}
 	next := *node
 	next.Availability = api.AvailabilityDrain
-	volumes, err := planDeparture(p.after, &next, e.Volumes)
+	volumes, err := home.PlanDeparture(p.after, &next, e.Volumes)
 	p.Add(append(volumes, api.Change{Node: &next})...)
 	return err
 }
@@ -83,19 +82,9 @@ func (e RemoveNode) apply(p *Plan) error {
 	if node == nil {
 		return nil
 	}
-	volumes, err := planDeparture(p.after, node, e.Volumes)
+	volumes, err := home.PlanDeparture(p.after, node, e.Volumes)
 	p.Add(append(volumes, p.after.RemoveNodes(p.in.Now, node)...)...)
 	return err
-}
-
-// planDeparture applies the fate to all data that only a leaving node has.
-func planDeparture(snap *api.Snapshot, node *api.Node, fate api.VolumeFate) ([]api.Change, error) {
-	volumes, err := volume.PlanDeparture(snap, node, fate)
-	homes, homesErr := database.PlanDeparture(snap, node, fate)
-	if api.CodeOf(err) == api.CodeDataLoss && homesErr != nil { // the database must be free before its volumes can move
-		return nil, api.Errorf(api.CodeDataLoss, "%v.\n%v", homesErr, err)
-	}
-	return append(homes, volumes...), cmp.Or(err, homesErr)
 }
 
 func checkNodeUpdate(req *api.UpdateNodeRequest) error {

@@ -74,6 +74,9 @@ func Make(in Input, edits ...Edit) (*Plan, error) {
 	p.reopenSlots()
 	p.warnEnded()
 	p.noteSharedPaths()
+	if err := p.planDirectories(); err != nil {
+		return nil, err
+	}
 	if err := p.check(); err != nil {
 		return nil, err
 	}

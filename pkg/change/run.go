@@ -2,19 +2,25 @@ package change
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/home"
 )
 
 // maxRunName limits the name of a task's service, which is a DNS label.
 const maxRunName = 63
 
 // Run creates the service for a task of `orch run`.
-type Run struct{ *api.RunTaskRequest }
+type Run struct {
+	*api.RunTaskRequest
+	Survey // about the service of a compose file
+}
 
 func (e Run) apply(p *Plan) error {
+	p.Learn(e.Survey)
 	id := api.ServiceID(p.in.NewID())
 	svc, err := e.model(p, id)
 	if err != nil {
@@ -23,9 +29,10 @@ func (e Run) apply(p *Plan) error {
 	next := &api.Service{ID: id, Spec: runSpec(&svc.Spec, id, &e.Run)}
 	next.Spec.Task.Attended.Stack, next.Spec.Task.Attended.Session = svc.Stack, e.Session
 	next.Spec.Task.Attended.Session.At = p.in.Now
-	if home := database.HomeOf(p.after, svc, 1); home != nil && home.Owner == "" { // other nodes have other files in that path
+	homes := home.Of(p.after, svc, 1)
+	if at := slices.IndexFunc(homes, func(h *home.Home) bool { return !h.IsAnonymous() }); at >= 0 { // other nodes have other files in that path
 		placement := &next.Spec.Placement
-		onHome := api.Constraint{Key: "node.id", Op: api.OpEqual, Value: string(home.Node)}
+		onHome := api.Constraint{Key: "node.id", Op: api.OpEqual, Value: string(homes[at].Node)}
 		placement.Constraints = changedConstraints(placement.Constraints, []api.Constraint{onHome}, nil)
 	}
 	if other := database.Read(p.after, nil).Beside(next); other != nil {

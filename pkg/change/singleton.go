@@ -25,24 +25,18 @@ func (p *Plan) SettleSingleton(old *api.Service, spec api.ServiceSpec) api.Servi
 	return p.keepSingleton(old, spec)
 }
 
-// deploySingleton is SettleSingleton for a spec as its user has declared it. It also warns about a bind mount that
-// several nodes may have.
+// deploySingleton is SettleSingleton for a spec as its user has declared it.
 func (p *Plan) deploySingleton(old *api.Service, spec api.ServiceSpec) api.ServiceSpec {
 	if _, undecided := database.Undecided(&spec); !undecided || staysSingleton(old, &spec) {
 		return p.keepSingleton(old, spec)
 	}
 	state := database.Read(p.after, p.survey.Paths)
 	dir, movable := state.Movable(&spec)
-	switch {
-	case !movable || spec.Replicas == 0:
-	case state.Scope(dir) == database.Shared:
+	if movable && spec.Replicas > 0 && state.Scope(dir) == database.Shared {
 		if old == nil || !database.IsAutoSingleton(&old.Spec) {
 			p.Warn("%s", p.becomesSingleton(spec.Name, dir))
 		}
 		return database.AsAutoSingleton(spec)
-	case dir.Mount.Type == api.MountBind:
-		p.Warn("service %s keeps a database in %v, and several nodes suit it. Its first task may get any of them. Later tasks wait for that node, unless Docker's API has made the service. "+
-			"Choose the node with deploy.placement.constraints, or set x-orch: {singleton: true} for a shared path", spec.Name, dir)
 	}
 	return p.keepSingleton(old, spec)
 }

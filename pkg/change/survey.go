@@ -1,12 +1,16 @@
 package change
 
-import "github.com/orch-dev/orch/pkg/database"
+import (
+	"github.com/orch-dev/orch/pkg/database"
+	"github.com/orch-dev/orch/pkg/home"
+)
 
 // Survey is what the nodes have answered about the services of an edit, before it was planned. A node that has not
 // answered has no part in it.
 type Survey struct {
-	// Paths are the answers about the paths of database servers.
-	Paths database.Paths
+	// Paths say which paths are on a network file system, and Directories which are missing.
+	Paths       database.Paths
+	Directories home.Answers
 	// Left are the answers about the places that services leave, and Contents those about the places that they get.
 	Left, Contents database.Contents
 	// Firewalls are the answers about new ports.

@@ -1,11 +1,13 @@
 package change
 
 import (
+	"path"
 	"slices"
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/database"
+	"github.com/orch-dev/orch/pkg/home"
 )
 
 // ties are the names by which the planners get from the rehearsed services to other ones. A planner that starts to read
@@ -14,6 +16,7 @@ type ties struct {
 	services map[string]bool // rehearsed ones, their dependencies and their owners
 	volumes  map[string]bool
 	prefixes map[string]bool // of the names of volumes with placeholders
+	paths    map[string]bool // of bind mounts, which also tie those around and below them
 	files    map[string]bool // of tasks: an update on hold repeats a task only while its files exist
 }
 
@@ -21,7 +24,7 @@ type ties struct {
 const anyPath = "/"
 
 func newTies(volumes []string) *ties {
-	t := &ties{services: map[string]bool{}, volumes: map[string]bool{}, prefixes: map[string]bool{}, files: map[string]bool{}}
+	t := &ties{services: map[string]bool{}, volumes: map[string]bool{}, prefixes: map[string]bool{}, paths: map[string]bool{}, files: map[string]bool{}}
 	for _, name := range volumes {
 		t.volumes[name] = true
 	}
@@ -64,6 +67,8 @@ func (t *ties) addTaskSpec(spec *api.TaskSpec) {
 	}
 	for _, m := range spec.Mounts {
 		switch prefix, _, hasPlaceholder := strings.Cut(m.Source, "{{"); {
+		case isBind(m) && !home.IsOfSystem(m.Source):
+			t.paths[path.Clean(m.Source)+"/"] = true
 		case !m.NamedVolume():
 		case hasPlaceholder:
 			t.prefixes[prefix] = true
@@ -84,7 +89,7 @@ func (t *ties) reach(m member) bool {
 	if t.services[spec.Name] || t.services[spec.Task.NetworkMode.Owner()] || slices.ContainsFunc(spec.DependsOn, awaits) {
 		return true
 	}
-	return slices.ContainsFunc(m.volumes, t.hasVolume) || t.hasFileOf(spec) || m.svc.Previous != nil && t.hasFileOf(m.svc.Previous)
+	return slices.ContainsFunc(m.volumes, t.hasVolume) || slices.ContainsFunc(spec.Task.Mounts, t.hasPath) || t.hasFileOf(spec) || m.svc.Previous != nil && t.hasFileOf(m.svc.Previous)
 }
 
 func (t *ties) hasVolume(name string) bool {
@@ -94,6 +99,19 @@ func (t *ties) hasVolume(name string) bool {
 		}
 	}
 	return t.volumes[name]
+}
+
+func (t *ties) hasPath(m api.Mount) bool {
+	if !isBind(m) {
+		return false
+	}
+	own := path.Clean(m.Source) + "/"
+	for other := range t.paths {
+		if strings.HasPrefix(own, other) || strings.HasPrefix(other, own) {
+			return true
+		}
+	}
+	return false
 }
 
 func (t *ties) hasFileOf(spec *api.ServiceSpec) bool {

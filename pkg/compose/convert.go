@@ -311,7 +311,7 @@ func (c *converter) mounts(at string, in types.ServiceConfig) []api.Mount {
 			}
 			setVolume(&m, c.model.Volumes[v.Source], v.Volume)
 		case api.MountBind:
-			c.bindSource(at, v)
+			m.Source = c.bindSource(at, in.Name, v)
 			if v.Bind != nil {
 				m.Propagation = v.Bind.Propagation
 				if v.Bind.SELinux != "" && !c.given(at+".bind.selinux") { // the short form

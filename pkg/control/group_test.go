@@ -183,11 +183,6 @@ func (g *group) run(t *testing.T, id api.NodeID, dir, addr string, role api.Role
 	p.nodeMux = mux
 	mux.HandlePrefix("/orch.cluster/", p.Server)
 	rpc.Serve(mux, api.CallMissingPaths, func(_ context.Context, req *api.Paths) (*api.Paths, error) {
-		if req.Create {
-			for _, path := range req.Paths {
-				p.has.Store(path, true)
-			}
-		}
 		return &api.Paths{Paths: slices.DeleteFunc(req.Paths, func(path string) bool { _, ok := p.has.Load(path); return ok })}, nil
 	})
 	rpc.Serve(mux, api.CallListeners, func(context.Context, *api.Empty) (*api.Listeners, error) {

@@ -45,7 +45,7 @@ type Misplaced struct {
 // MisplacedIn judges a task by what its node has reported. It returns nil if the task is no database, if its files
 // are in the right place, or if it has no mount for them: such a database is not meant to last.
 func MisplacedIn(t *api.Task) *Misplaced {
-	if !mayBeMisplaced(t) || !runsServer(&t.Spec) {
+	if len(t.Spec.Mounts) == 0 || !mayBeMisplaced(t) || !runsServer(&t.Spec) {
 		return nil
 	}
 	l := layoutOf(t)
@@ -65,9 +65,23 @@ func MisplacedIn(t *api.Task) *Misplaced {
 	return m
 }
 
+// AnonymousDir returns the mount point of the anonymous volume with the files of a task's server; "" if there is none.
+func AnonymousDir(t *api.Task) string {
+	if t.Status.AnonymousVolumes == "" || !mayBeMisplaced(t) || !runsServer(&t.Spec) {
+		return ""
+	}
+	l := layoutOf(t)
+	return l.strayVolume(l.meantMount())
+}
+
+// HasMountForFiles reports whether a spec has a volume or a path that seems to be meant for a database.
+func HasMountForFiles(spec *api.TaskSpec) bool {
+	return layoutOf(&api.Task{Spec: *spec}).meantMount() != nil
+}
+
 // mayBeMisplaced is a quick test that most tasks fail.
 func mayBeMisplaced(t *api.Task) bool {
-	if len(t.Spec.Mounts) == 0 || t.Spec.Attended != nil {
+	if t.Spec.Attended != nil {
 		return false
 	}
 	isKnownDir := func(target string) bool { return dataDir.MatchString(target) || inPostgresHome(target) }
@@ -81,13 +95,13 @@ func mayBeMisplaced(t *api.Task) bool {
 
 func inPostgresHome(target string) bool { return isWithin(target, "/var/lib/postgresql") }
 
-// hasLeft reports whether a task runs a server that is told to write to a mount, and not to its anonymous volume at target.
-func hasLeft(t *api.Task, target string) bool {
+// HasLeft reports whether a task runs a server that is told to write to a mount, and not to its anonymous volume at target.
+func HasLeft(t *api.Task, target string) bool {
 	if !runsServer(&t.Spec) || hasOwnProgram(&t.Spec) {
 		return false
 	}
 	holder := layoutOf(t).holder()
-	return holder != target && mountsOver(&t.Spec, holder)
+	return holder != target && MountsOver(&t.Spec, holder)
 }
 
 // layout is what a task's spec and its node say about the place of a server's files.
@@ -101,7 +115,7 @@ type layout struct {
 
 func layoutOf(t *api.Task) layout {
 	l := layout{spec: &t.Spec, files: t.Status.Files, anonymous: t.Status.AnonymousData().All()}
-	l.anonymous = slices.DeleteFunc(l.anonymous, func(target string) bool { return mountsOver(&t.Spec, target) })
+	l.anonymous = slices.DeleteFunc(l.anonymous, func(target string) bool { return MountsOver(&t.Spec, target) })
 	slices.Reverse(l.anonymous)
 	if data, isServer := Find(&t.Spec); isServer {
 		l.declared = data.Mount
@@ -126,8 +140,8 @@ func configServerDir(spec *api.TaskSpec) string {
 	return ""
 }
 
-// mountsOver reports whether a spec has a named volume or a path where an earlier task had an anonymous volume.
-func mountsOver(spec *api.TaskSpec, target string) bool { return mountAt(spec, target) != nil }
+// MountsOver reports whether a spec has a named volume or a path where an earlier task had an anonymous volume.
+func MountsOver(spec *api.TaskSpec, target string) bool { return mountAt(spec, target) != nil }
 
 // mountAt returns the named volume or the path at a mount point, or nil.
 func mountAt(spec *api.TaskSpec, target string) *api.Mount {
@@ -179,7 +193,7 @@ func (l layout) holder() (target string) {
 	return target
 }
 
-// strayVolume returns the mount point of the anonymous volume with the database; "" if there is none.
+// strayVolume returns the mount point of the anonymous volume with the database; "" if there is none. meant may be nil.
 func (l layout) strayVolume(meant *api.Mount) string {
 	holder := l.holder()
 	if slices.Contains(l.anonymous, holder) {
@@ -202,7 +216,7 @@ func (l layout) strayVolume(meant *api.Mount) string {
 // mayBeFromShell reports whether the files at target may be those of MongoDB's shell, and not a database. The task may
 // then be a tool, or its settings may name the meant mount.
 func (l layout) mayBeFromShell(target string, meant *api.Mount) bool {
-	meantIsUnused := l.files.Empty.Has(meant.Target) || isWithin(target, meant.Target)
+	meantIsUnused := meant != nil && (l.files.Empty.Has(meant.Target) || isWithin(target, meant.Target))
 	if target != mongoDir || meantIsUnused {
 		return false
 	}
@@ -310,4 +324,8 @@ func (s *State) lastReady(svc *api.Service) []*api.Task {
 // lasts reports whether a service is neither a job nor the temporary server of a restore.
 func lasts(svc *api.Service) bool {
 	return !svc.Spec.Mode.Job() && !strings.HasPrefix(svc.Spec.Name, api.ScratchPrefix)
+}
+
+func hasBeenReady(t *api.Task) bool {
+	return t.Status.State == api.TaskRunning || !t.ReadySince.IsZero()
 }

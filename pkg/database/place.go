@@ -30,8 +30,15 @@ func (p Place) String() string {
 // Relocation is a change of a server's directory.
 type Relocation struct {
 	From, To Place
-	// Anonymous is set if the server was misplaced, and leaves that volume. From is then zero.
-	Anonymous *Home
+	// Anonymous is set if the server leaves that volume. From is then zero.
+	Anonymous *AnonymousVolume
+}
+
+// AnonymousVolume is a node's anonymous volume with a server's files.
+type AnonymousVolume struct {
+	Path     string // the mount point
+	Node     api.NodeID
+	Hostname string
 }
 
 // Origin names the old directory in messages.
@@ -42,17 +49,16 @@ func (r Relocation) Origin() string {
 	return r.From.String()
 }
 
-// Relocated reports whether next, a later form of a server, has another directory. snap is the state with old.
-func Relocated(snap *api.Snapshot, old, next *api.Service) (Relocation, bool) {
-	home := HomeOf(snap, old, 1)
-	if home == nil || home.Owner == "" {
+// Relocated reports whether next, a later form of a server, has another directory. home has the files of old, or is nil.
+func Relocated(home *AnonymousVolume, old, next *api.Service) (Relocation, bool) {
+	if home == nil {
 		return RelocatedBySpec(old, next)
 	}
 	dirOf := func(svc *api.Service) string {
 		imageDir, _ := postgresLayout(svc.Spec.Task.Image)
 		return cmp.Or(chosenDir(&svc.Spec.Task), imageDir, home.Path)
 	}
-	keepsVolume := next.ID == old.ID && !mountsOver(&next.Spec.Task, home.Path)
+	keepsVolume := next.ID == old.ID && !MountsOver(&next.Spec.Task, home.Path)
 	if !mayServe(&next.Spec) || (keepsVolume && dirOf(old) == dirOf(next)) {
 		return Relocation{}, false
 	}

@@ -6,8 +6,7 @@
 //	conflicts.go  finds specs whose servers cannot have a directory each; a change must not add one
 //	tasks.go      says which task keeps a new server off a node, and which servers share a directory today
 //	run.go        says whether a task of `orch run` would be a second server
-//	misplaced.go  finds servers that write beside their volume
-//	home.go       says which node a server waits for, if no named volume has its files; home_plan.go records that
+//	misplaced.go  finds servers that write beside their volume, or to an anonymous one
 //	singleton.go  says which servers must be singletons
 //	place.go      says whether a change gives a server another directory, and whether that one has files
 //	redis.go      reads the arguments of a Redis
@@ -145,19 +144,8 @@ func repository(image string) string {
 	return name
 }
 
-// NodePath returns the node's path that the mount shows, also as a volume of the local driver; "" if there is none.
-func (d Data) NodePath() string {
-	m := d.Mount
-	if m.Type == api.MountBind {
-		return m.Source
-	}
-	options := strings.Split(m.DriverOptions["o"], ",")
-	isLocal := cmp.Or(api.DriverName(m.Driver), "local") == "local"
-	if isLocal && (slices.Contains(options, "bind") || slices.Contains(options, "rbind")) {
-		return m.DriverOptions["device"]
-	}
-	return ""
-}
+// NodePath returns the node's path that the mount shows; "" if there is none.
+func (d Data) NodePath() string { return d.Mount.NodePath() }
 
 // export returns the file server and its path that the mount's volume shows; "" if there is none.
 func (d Data) export() string {

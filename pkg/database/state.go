@@ -1,8 +1,6 @@
 package database
 
 import (
-	"slices"
-
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -75,19 +73,6 @@ func (s *State) SharesPath(path string) bool {
 		}
 	}
 	return s.noted[path]
-}
-
-// SharedPaths returns the value for a service's field of that name.
-func (s *State) SharedPaths(svc *api.Service) (paths []string) {
-	for _, spec := range []*api.ServiceSpec{&svc.Spec, svc.Previous} {
-		if spec == nil {
-			continue
-		}
-		if path := NodePathOf(spec); s.SharesPath(path) && !slices.Contains(paths, path) {
-			paths = append(paths, path)
-		}
-	}
-	return paths
 }
 
 // NodePathOf returns the node's path in which a service's servers keep their files; "" if there is none.

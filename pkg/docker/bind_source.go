@@ -5,17 +5,41 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/moby/moby/client"
 
+	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/docker/internal/dockerd"
 )
+
+// createSources creates the directories in t.Creates. It first looks for the task's other paths: one of them may be a
+// parent whose disk is missing, and must not come back empty.
+func (e *Engine) createSources(ctx context.Context, t *api.Task) error {
+	for _, m := range t.Spec.Mounts {
+		if len(t.Creates) == 0 || m.Type != api.MountBind || slices.Contains(t.Creates, m.Source) || m.IsDockerSocket() || m.IsClusterSocket() {
+			continue
+		}
+		if _, err := os.Stat(m.Source); os.IsNotExist(err) {
+			return fmt.Errorf("bind source path does not exist: %s", m.Source)
+		}
+	}
+	for _, path := range t.Creates {
+		if err := e.CreateSource(ctx, path); err != nil {
+			return fmt.Errorf("create the directory of a bind mount: %w", err)
+		}
+	}
+	return nil
+}
 
 // CreateSource creates the directory of a bind mount with its parents, as the engine does for
 // `docker run -v`. They belong to the root user of containers.
 func (e *Engine) CreateSource(ctx context.Context, path string) error {
 	if err := nodeMounts.check(path); err != nil {
 		return err
+	}
+	if _, err := os.Stat(path); err == nil {
+		return nil
 	}
 	res, err := e.cli().Info(ctx, client.InfoOptions{})
 	if err != nil {
@@ -44,7 +68,7 @@ func createOwned(path string, uid, gid int) error {
 		}
 	}
 	if err := os.Mkdir(path, 0o755); os.IsExist(err) {
-		return nil // by a concurrent deploy
+		return nil // by another task
 	} else if err != nil {
 		return err
 	}

@@ -32,6 +32,9 @@ func (e *Engine) StartTask(ctx context.Context, t *api.Task) error {
 	if err := nodeMounts.checkTask(t); err != nil {
 		return err
 	}
+	if err := e.createSources(ctx, t); err != nil {
+		return err
+	}
 	if err := e.createSubpaths(ctx, t); err != nil {
 		return err
 	}

@@ -7,18 +7,19 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/home"
 )
 
 // CallNetworkPaths returns the paths that are on a network file system of the node. Package volumes answers it.
 // It has no row in pkg/api, so only managers may call it.
 var CallNetworkPaths = api.UnaryCall[api.Paths, api.Paths]{Path: "/orch.agent/NetworkPaths"}
 
-// AskPaths asks the nodes whether the database servers among the services keep their files on a network file system.
+// AskPaths asks the nodes whether services keep their data on a network file system.
 func AskPaths(ctx context.Context, m *Manager, specs ...api.ServiceSpec) database.Paths {
 	snap, req := m.Replica.Snapshot(), &api.Paths{}
 	users := map[string][]*api.ServiceSpec{}
 	for i := range specs {
-		if path := database.NodePathOf(&specs[i]); path != "" {
+		for _, path := range home.MayBeShared(&specs[i]) {
 			users[path] = append(users[path], &specs[i])
 		}
 	}
@@ -54,4 +55,17 @@ func judgePaths(snap *api.Snapshot, users map[string][]*api.ServiceSpec, answers
 		}
 	}
 	return found
+}
+
+// AskDirectories asks the ready nodes which of some paths they lack.
+func AskDirectories(ctx context.Context, m *Manager, paths []string) home.Answers {
+	answers := home.Answers{Asked: paths, ByNode: map[api.NodeID]*api.Paths{}}
+	if len(paths) == 0 {
+		return answers
+	}
+	nodes := find.ReadyNodes(m.Replica.Snapshot(), find.AnyNode)
+	for _, a := range AskNodes(ctx, m, api.CallMissingPaths, nodes, &api.Paths{Paths: paths}, CheckTimeout).Nodes {
+		answers.ByNode[a.Node] = a.Answer
+	}
+	return answers
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/netdev"
 	"github.com/orch-dev/orch/pkg/rpc"
+	"github.com/orch-dev/orch/pkg/tree"
 )
 
 // newServer returns a server of the API. The audit trail sees each of its calls.
@@ -61,9 +62,12 @@ func (n *node) handle() {
 	rpc.Serve(n.mux, api.CallClock, func(context.Context, *api.Empty) (*api.Clock, error) {
 		return &api.Clock{Now: time.Now()}, nil
 	})
-	agent.ServePaths(n.mux, func(path string) bool {
-		_, err := os.Stat(path)
-		return err == nil
+	agent.ServePaths(n.mux, func(path string) (exists, isEmpty bool) {
+		info, err := os.Stat(path)
+		if err == nil && info.IsDir() {
+			isEmpty, _ = tree.Empty(path) // a directory that cannot be listed may have files
+		}
+		return err == nil, isEmpty
 	}, func(ctx context.Context, path string) error {
 		m, err := n.member()
 		if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/home"
 	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/volume"
 )
@@ -22,11 +23,12 @@ type lostData struct {
 	*loss
 	records   *volume.Records
 	databases *database.State
+	homes     *home.State
 	copies    []*volume.Copy
 }
 
 func (l *loss) lostData() lostData {
-	d := lostData{loss: l, records: volume.Read(l.Snapshot), databases: database.Read(l.Snapshot, nil)}
+	d := lostData{loss: l, records: volume.Read(l.Snapshot), databases: database.Read(l.Snapshot, nil), homes: home.Read(l.Snapshot)}
 	if l.handsOver {
 		return d
 	}
@@ -71,6 +73,11 @@ func (d lostData) risksOf(svc *api.Service, staysDown bool) (risks []api.Risk) {
 			add(m.Source, d.lostFileServer(svc, m))
 		}
 	}
+	for _, h := range d.homes.Written(svc) {
+		if h.Node == d.node.ID && !d.handsOver && !h.IsAnonymous() && (misplaced == nil || misplaced.Mount.Source != h.Path) {
+			add(h.Path, lostPath(svc, h.Path, staysDown))
+		}
+	}
 	if !d.hit[svc.ID] || change.Completes(d.Snapshot, svc) {
 		return risks
 	}
@@ -79,23 +86,32 @@ func (d lostData) risksOf(svc *api.Service, staysDown bool) (risks []api.Risk) {
 		return risks
 	}
 	if path := database.NodePathOf(&svc.Spec); d.isOnlyIn(svc, path) && misplaced == nil {
-		r := riskOf(svc, api.RiskDataLoss, "loses its data in the node's path "+path, namedVolume)
-		if r.StaysDown = staysDown; staysDown {
-			r.Then = svc.Spec.Name + " is down, and its data in the node's path " + path + " is gone"
-		}
-		add(path, r)
+		add(path, lostPath(svc, path, staysDown))
 	}
 	for _, path := range change.WritablePaths(&svc.Spec) { // for a loss, this is an open question; a reboot can still ask
-		if d.handsOver && !isOfSystem(path) && !slices.Contains(svc.SharedPaths, path) {
+		if d.handsOver && !home.IsOfSystem(path) && !slices.Contains(svc.SharedPaths, path) {
 			add(path, riskOf(svc, api.RiskDataLoss, "moves to another node, which may lack its files in "+path, namedVolume))
 		}
 	}
 	for _, t := range d.served[svc.ID] {
 		if targets := string(t.Status.AnonymousData()); t.NodeID == d.node.ID && targets != "" {
-			add(targets, riskOf(svc, api.RiskDataLoss, "loses its data in the anonymous volume "+targets, namedVolume))
+			r := riskOf(svc, api.RiskDataLoss, "loses its data in the anonymous volume "+targets, namedVolume)
+			if r.StaysDown = staysDown && slices.ContainsFunc(d.homes.Written(svc), (*home.Home).IsAnonymous); r.StaysDown {
+				r.Then = svc.Spec.Name + " is down, and its data in the anonymous volume " + targets + " is gone"
+			}
+			add(targets, r)
 		}
 	}
 	return risks
+}
+
+// lostPath describes the loss of a node's directory.
+func lostPath(svc *api.Service, path string, staysDown bool) *api.Risk {
+	r := riskOf(svc, api.RiskDataLoss, "loses its data in the node's path "+path, namedVolume)
+	if r.StaysDown = staysDown; staysDown {
+		r.Then = svc.Spec.Name + " is down, and its data in the node's path " + path + " is gone"
+	}
+	return r
 }
 
 // isOnlyIn reports whether a database's path is the node's own, and no named volume with a row of its own.

@@ -7,6 +7,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/home"
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
@@ -19,8 +20,8 @@ func (v *stackVolume) whyInVain(snap *api.Snapshot) string {
 		if all := databases.MisplacedOf(svc); len(all) > 0 {
 			return fmt.Sprintf("the database of %s is %s. First %s, as `orch doctor` says, and print this file again", svc.Spec.Name, all[0].Where(), all[0].Fix())
 		}
-		if home := database.HomeOf(snap, svc, 1); home != nil {
-			return fmt.Sprintf("%s stays on %s anyway, with %v", svc.Spec.Name, home.Hostname, home)
+		if homes := home.Of(snap, svc, 1); len(homes) > 0 {
+			return fmt.Sprintf("%s stays on %s anyway, with %v", svc.Spec.Name, homes[0].Hostname, homes[0])
 		}
 	}
 	return ""

@@ -88,7 +88,7 @@ func (l *loss) obstacle(svc *api.Service) (why, fix string) {
 		}
 		switch name, _ := scheduler.Awaits(end, t, l.after.Now); {
 		case path.IsAbs(name):
-			return "it waits for the node with its database in " + name, "keep the database in a mirrored volume"
+			return "it waits for the node with its files in " + name, "keep them in a mirrored volume"
 		case name != "":
 			return l.volumeObstacle(svc, name)
 		}

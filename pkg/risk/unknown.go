@@ -2,9 +2,9 @@ package risk
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/home"
 	"github.com/orch-dev/orch/pkg/overview"
 )
 
@@ -23,7 +23,7 @@ func openQuestions(in Input) (questions []api.OpenQuestion) {
 			add("", "which machine has the files of the store "+s.Name)
 		}
 	}
-	shared := in.Snapshot.SharedVolumes()
+	shared, homes := in.Snapshot.SharedVolumes(), home.Read(in.Snapshot)
 	for _, svc := range usersServices(in.Snapshot) {
 		for i := range svc.Spec.Task.Mounts {
 			m := &svc.Spec.Task.Mounts[i]
@@ -31,7 +31,8 @@ func openQuestions(in Input) (questions []api.OpenQuestion) {
 			case accepts(svc, api.RiskKey{Kind: api.RiskDataLoss, Volume: m.Source}):
 			case m.NamedVolume() && shared.Has(m, m.Source):
 				add(svc.Stack, "whether the storage behind the volume "+m.Source+" outlives a machine")
-			case m.Type == api.MountBind && !svc.Spec.Mode.Global() && !isOfSystem(m.Source):
+			case m.Type == api.MountBind && holdsItsTasks(homes, svc, m):
+			case m.Type == api.MountBind && !svc.Spec.Mode.Global() && !home.IsOfSystem(m.Source):
 				add(svc.Stack, "whether "+svc.Spec.Name+" finds the same files in "+m.Source+" on another node")
 			default:
 				add(svc.Stack, questionOnFiles(in.Snapshot, svc, m))
@@ -41,9 +42,7 @@ func openQuestions(in Input) (questions []api.OpenQuestion) {
 	return questions
 }
 
-// isOfSystem reports whether a path is one that every machine has for itself.
-func isOfSystem(source string) bool {
-	return slices.ContainsFunc([]string{"/proc/", "/sys/", "/run/", "/var/run/", "/etc/localtime/", "/etc/timezone/"}, func(dir string) bool {
-		return strings.HasPrefix(source+"/", dir)
-	})
+// holdsItsTasks reports whether a service's tasks wait for the node of a directory.
+func holdsItsTasks(homes *home.State, svc *api.Service, m *api.Mount) bool {
+	return slices.ContainsFunc(homes.Of(svc, 1), func(h *home.Home) bool { return !h.IsAnonymous() && h.Path == m.Source })
 }

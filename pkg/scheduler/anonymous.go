@@ -8,11 +8,11 @@ import (
 )
 
 // Anonymous volumes stay on the node where a slot's task ran. The slot's next task goes there too,
-// if the node suits it. Otherwise it goes to another node with empty volumes: only named volumes
-// and databases are waited for.
+// if the node suits it. Otherwise it goes to another node with empty volumes: only those of
+// databases are waited for.
 
 // homeFor returns where the task must go; nil if any node will do.
-func (f *fit) homeFor(t *api.Task) *home {
+func (f *fit) homeFor(t *api.Task) *site {
 	if h := f.homeOf(t); h != nil {
 		return h
 	}
@@ -22,7 +22,7 @@ func (f *fit) homeFor(t *api.Task) *home {
 // anonymousHome returns the node with the slot's anonymous volumes; nil if there is none or it does
 // not suit. If the node only failed to get the image, the task waits for it: the next attempt may
 // succeed.
-func (f *fit) anonymousHome(t *api.Task) *home {
+func (f *fit) anonymousHome(t *api.Task) *site {
 	last := f.lastRun(t.Slot)
 	if last != nil && last.task.Status.AnonymousVolumes == "" {
 		last = f.runBefore(last, t)
@@ -33,7 +33,7 @@ func (f *fit) anonymousHome(t *api.Task) *home {
 	if v := f.objection(&t.Spec.Reservations, last.node); v != nil && (v.filter != filterImage || f.avoided(last.node) > 0) {
 		return nil
 	}
-	h := &home{volume: last.task.Status.AnonymousVolumes, nodes: []int{last.node}}
+	h := &site{volume: last.task.Status.AnonymousVolumes, nodes: []int{last.node}}
 	if last.mayRun() {
 		h.held = h.nodes
 	}

@@ -2,7 +2,6 @@ package scheduler
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/database"
@@ -68,36 +67,4 @@ func (p *planner) noteServer(t *api.Task) {
 	if isServer(&t.Spec) {
 		p.servers().Place(t)
 	}
-}
-
-// homeOfDatabase returns the node with the files of a task's database, or of its sidecar's, if no named volume has
-// them. Otherwise it returns nil.
-func (p *planner) homeOfDatabase(t *api.Task) *home {
-	svc := p.snap.Services[t.ServiceID]
-	if svc == nil || len(t.Spec.Mounts) == 0 {
-		return nil
-	}
-	for _, member := range append([]*api.Service{svc}, p.sidecars[svc.Spec.Name]...) {
-		files := database.HomeOf(p.snap, member, t.Slot)
-		if files == nil {
-			continue
-		}
-		if i, exists := p.position[files.Node]; exists {
-			return &home{volume: files.Path, nodes: []int{i}, database: files}
-		}
-		return &home{volume: files.Path, removed: files.Hostname, database: files}
-	}
-	return nil
-}
-
-// AwaitedDatabase returns the files for which Awaits names a path in place of a volume; nil if it does not.
-func AwaitedDatabase(snap *api.Snapshot, t *api.Task, now time.Time) *database.Home {
-	svc := snap.Services[t.ServiceID]
-	if svc == nil || t.NodeID != "" {
-		return nil
-	}
-	if h := newPlanner(newIndex(snap), now).fit(svc).awaitedHome(t); h != nil {
-		return h.database
-	}
-	return nil
 }

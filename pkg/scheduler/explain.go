@@ -31,7 +31,7 @@ func Explain(snap *api.Snapshot, t *api.Task, now time.Time) []Opinion {
 	f.consider(t)
 	t = f.withSidecars(t)
 	f.about(&t.Spec)
-	var at *home
+	var at *site
 	if t.NodeID == "" {
 		at = f.homeFor(t)
 	}
@@ -77,7 +77,7 @@ func Unsuitable(snap *api.Snapshot, svc *api.Service, now time.Time) map[api.Nod
 	another := f.withSidecars(&api.Task{ServiceID: svc.ID, Spec: svc.Spec.Task})
 	f.about(&another.Spec)
 	another.Slot = 1
-	out, files := map[api.NodeID]string{}, f.homeOfDatabase(another)
+	out, files := map[api.NodeID]string{}, f.intersect(f.sitesOfPaths(another))
 	for i, n := range f.nodes {
 		if v := f.verdictOf(another, files, i); v != nil {
 			out[n.ID] = v.sentence()
@@ -118,7 +118,7 @@ func (f *fit) awaitsVolume(t *api.Task) (volume, where string) {
 }
 
 // awaitedHome returns a task's home if none of its nodes takes the task; otherwise nil.
-func (f *fit) awaitedHome(t *api.Task) *home {
+func (f *fit) awaitedHome(t *api.Task) *site {
 	h := f.homeOf(f.withSidecars(t))
 	if h == nil {
 		return nil

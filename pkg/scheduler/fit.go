@@ -80,8 +80,8 @@ func (f *fit) place(t *api.Task) (int, string) {
 	if i := f.formerNode(t); i >= 0 {
 		return i, "the slot has kept its room there"
 	}
-	if i := f.nodeForNewVolumes(t); i >= 0 {
-		return i, "the other services with its new volume can run there too"
+	if i := f.nodeForNewData(t, f.all); i >= 0 {
+		return i, "the other tasks with its new data can run there too"
 	}
 	k := f.kindOf(t)
 	i, ok := k.nodes.top()
@@ -209,7 +209,7 @@ func (f *fit) placeOn(t *api.Task) (int, string) {
 }
 
 // unplaceable sums up the verdicts on all nodes.
-func (f *fit) unplaceable(t *api.Task, home *home) string {
+func (f *fit) unplaceable(t *api.Task, home *site) string {
 	if len(f.nodes) == 0 {
 		return api.ReasonNoNode.Text("the cluster has none")
 	}
@@ -234,7 +234,7 @@ func (f *fit) unplaceable(t *api.Task, home *home) string {
 }
 
 // verdictOf runs all filters for node i and a task that may have a home.
-func (f *fit) verdictOf(t *api.Task, home *home, i int) *verdict {
+func (f *fit) verdictOf(t *api.Task, home *site, i int) *verdict {
 	if v := f.verdicts[i]; v != nil {
 		return v
 	}

@@ -22,7 +22,7 @@ type index struct {
 	noImage    map[api.TaskID]*api.Task      // ended because the node could not get the image
 	absent     map[api.TaskID]*api.Task      // see api.Task.Absent
 	migrations map[api.TaskID]*api.Task      // see api.Task.IsRunningMigration
-	volumes    map[string]map[api.TaskID]use // tasks that have or had a local volume, by its name
+	volumes    map[string]map[api.TaskID]use // tasks that have or had a local volume or a bind mount, by its name or path
 	sidecars   map[string][]*api.Service     // by the owner's name
 }
 

@@ -128,13 +128,14 @@ func (p *planner) nextMoves(svc *api.Service, target func(*api.Node) bool, most 
 	return moves, false
 }
 
-// mayRebalance reports whether a service's tasks can move. Tasks with volumes on their nodes must stay, and so must
+// mayRebalance reports whether a service's tasks can move. Tasks with data on their nodes must stay, and so must
 // those that share a network. So must singletons and database servers, because a move starts the next task first.
 func (p *planner) mayRebalance(svc *api.Service) bool {
 	spec := &svc.Spec.Task
 	shares := spec.NetworkMode.Owner() != "" || len(p.sidecars[svc.Spec.Name]) > 0
 	runsOnce := spec.Singleton || isServer(spec)
-	return svc.Spec.Mode == api.ModeReplicated && !shares && !runsOnce && !slices.ContainsFunc(spec.Mounts, isLocal)
+	isTied := slices.ContainsFunc(spec.Mounts, isLocal) || len(p.homes().Places(svc, 1, p.nodesUsing)) > 0
+	return svc.Spec.Mode == api.ModeReplicated && !shares && !runsOnce && !isTied
 }
 
 // atRest reports whether all active tasks of a service serve and none is to be replaced. A slot

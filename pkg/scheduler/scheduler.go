@@ -23,6 +23,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/database"
+	"github.com/orch-dev/orch/pkg/home"
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
@@ -124,6 +125,7 @@ func (f *fit) choose(t *api.Task) choice {
 func (f *fit) assign(t *api.Task, c choice) *api.Task {
 	node, next := f.nodes[c.node], *t
 	next.NodeID, next.WaitsFor, next.Expects = node.ID, "", f.expectedData(t, c.node)
+	next.Creates = f.homes().Creates(f.svc, t, node)
 	if owner := f.ownerOf(t); owner != nil {
 		next.NetworkOf = owner.ID
 	}
@@ -165,8 +167,8 @@ type planner struct {
 	unclaimed []*api.Task                                 // the absent tasks of nodes that are back, by ID
 	awaited   map[slotID]*api.Node                        // the awaited nodes with an absent task, by its slot
 	databases *database.State                             // see servers
-
-	constrained map[string][]*api.Service // see constrainedUsers
+	homeState *home.State                                 // see homes
+	tied      map[string][]*api.Service                   // see companions
 }
 
 // image is one content of an image's name.

@@ -337,7 +337,7 @@ func (p *planner) slotsOf(svc *api.Service) (slots []api.SlotKey) {
 }
 
 // homeOfSlot is homeOf, and nil for the task of a global service.
-func (f *fit) homeOfSlot(t *api.Task) *home {
+func (f *fit) homeOfSlot(t *api.Task) *site {
 	if t.NodeID != "" {
 		return nil
 	}
@@ -346,7 +346,7 @@ func (f *fit) homeOfSlot(t *api.Task) *home {
 
 // suitable returns a node that suits t, or -1. The parameter first is the preferred node, or -1 for no
 // preference.
-func (f *fit) suitable(t *api.Task, home *home, first int) int {
+func (f *fit) suitable(t *api.Task, home *site, first int) int {
 	f.consider(t)
 	suits := func(i int) bool {
 		return f.allowed(t, home, i) && f.objection(&t.Spec.Reservations, i) == nil
@@ -358,18 +358,18 @@ func (f *fit) suitable(t *api.Task, home *home, first int) int {
 }
 
 // allowed reports whether node i suits t, whatever else runs there.
-func (f *fit) allowed(t *api.Task, home *home, i int) bool {
+func (f *fit) allowed(t *api.Task, home *site, i int) bool {
 	return f.verdicts[i] == nil && f.isCandidate(t, home, i)
 }
 
 // isCandidate reports whether node i has t's slot, if t is global, and t's volumes.
-func (f *fit) isCandidate(t *api.Task, home *home, i int) bool {
+func (f *fit) isCandidate(t *api.Task, home *site, i int) bool {
 	return (t.NodeID == "" || t.NodeID == f.nodes[i].ID) && (home == nil || slices.Contains(home.nodes, i))
 }
 
 // awaitsNetwork reports whether a node would suit t if it could apply its network plan. That is the last of the
 // lasting filters, so a node with its verdict has passed the others.
-func (f *fit) awaitsNetwork(t *api.Task, home *home) bool {
+func (f *fit) awaitsNetwork(t *api.Task, home *site) bool {
 	return slices.ContainsFunc(f.all, func(i int) bool {
 		v := f.verdicts[i]
 		return v != nil && v.filter == filterNetwork && f.isCandidate(t, home, i) && lacking(f.nodes[i], &amounts{}, &t.Spec.Reservations) == nil
@@ -377,7 +377,7 @@ func (f *fit) awaitsNetwork(t *api.Task, home *home) bool {
 }
 
 // crowded reports whether a node would suit t without the tasks that run there.
-func (f *fit) crowded(t *api.Task, home *home) bool {
+func (f *fit) crowded(t *api.Task, home *site) bool {
 	return slices.ContainsFunc(f.all, func(i int) bool {
 		return f.allowed(t, home, i) && lacking(f.nodes[i], &amounts{}, &t.Spec.Reservations) == nil
 	})

@@ -3,21 +3,21 @@ package scheduler
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/database"
+	"github.com/orch-dev/orch/pkg/home"
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
-// A task with a named volume must run on the node with the volume's data. While that node is
-// unavailable or removed, the task waits: elsewhere it would start with an empty volume. Volumes
-// that nodes share, and volumes whose names depend on the node, bind no task to a node.
-// Package volume knows where the data is.
+// A task must run on the node with its data. While that node is unavailable or removed, the task waits: elsewhere it
+// would start empty. Volumes that nodes share, and volumes whose names depend on the node, bind no task to a node.
+// Package volume knows where named volumes are, and package home the rest (paths.go).
 
-// home is where a task must run.
-type home struct {
+// site is where a task must run for its data.
+type site struct {
 	volume  string
 	nodes   []int
 	removed string      // hostname of a removed node with the volume
@@ -26,14 +26,13 @@ type home struct {
 	standby string      // see volume.Home
 	apart   string      // where the volume is, if the task can use none of its nodes
 	reunion *VolumeMove // with apart: brings the volume to the task's other volumes
-	// database is set if volume is the path of a database's files, and no named volume.
-	database *database.Home
+	place   *home.Place // set if volume is a path, and no named volume
 }
 
 // data names what the home has.
-func (h *home) data() string {
-	if h.database != nil {
-		return h.database.String()
+func (h *site) data() string {
+	if h.place != nil {
+		return h.place.String()
 	}
 	if h.standby != "" {
 		return "the primary of " + h.volume
@@ -42,7 +41,7 @@ func (h *home) data() string {
 }
 
 // names lists the home's nodes for the user.
-func (h *home) names(p *planner) string {
+func (h *site) names(p *planner) string {
 	if h.apart != "" {
 		return h.apart
 	}
@@ -61,7 +60,7 @@ func (h *home) names(p *planner) string {
 }
 
 // absence describes a node of the home that is not ready.
-func (h *home) absence(n *api.Node) string {
+func (h *site) absence(n *api.Node) string {
 	switch {
 	case h.standby == "":
 		return "away"
@@ -82,17 +81,22 @@ func (u *use) mayRun() bool {
 	return u.task.Status.State == api.TaskOrphaned && !u.task.Status.Removed
 }
 
-// noteVolumes adds the task's local volumes on node i to the index (by is 1) or removes them (by is
+// noteVolumes adds the task's local volumes and paths on node i to the index (by is 1) or removes them (by is
 // -1).
 func (x *index) noteVolumes(i int, t *api.Task, by int) {
 	if t.Status.State == api.TaskRejected {
 		return // it never had them
 	}
 	for _, m := range t.Spec.Mounts {
-		if !isLocal(m) {
+		var name string
+		switch {
+		case isLocal(m):
+			name = t.Fill(m.Source, x.nodes[i])
+		case m.Type == api.MountBind:
+			name = path.Clean(m.Source)
+		default:
 			continue
 		}
-		name := t.Fill(m.Source, x.nodes[i])
 		if by < 0 {
 			if delete(x.volumes[name], t.ID); len(x.volumes[name]) == 0 {
 				delete(x.volumes, name)
@@ -110,20 +114,21 @@ func (x *index) noteVolumes(i int, t *api.Task, by int) {
 // says.
 func isLocal(m api.Mount) bool { return m.NamedVolume() && !m.Shared }
 
-// homeOf returns the nodes that have the task's database and all its named volumes, or nil if the task may run anywhere.
-// The task waits for a volume without an available node, and also if its volumes are on different nodes:
-// elsewhere it would find one of them empty.
-func (p *planner) homeOf(t *api.Task) *home {
-	all := p.homeOfDatabase(t)
-	if all != nil && !slices.ContainsFunc(all.nodes, p.takesTasks) {
-		return all
-	}
+// homeOf returns the nodes that have all of a task's data and paths, or nil if the task may run anywhere. The task waits
+// for data without an available node, and also if its data is on different nodes: elsewhere it would find a part empty.
+func (p *planner) homeOf(t *api.Task) *site {
+	sites := p.sitesOfPaths(t)
 	for i := range t.Spec.Mounts {
-		m := &t.Spec.Mounts[i]
-		if !isLocal(*m) {
-			continue
+		if m := &t.Spec.Mounts[i]; isLocal(*m) {
+			sites = append(sites, p.homeOfVolume(t, m))
 		}
-		h := p.homeOfVolume(t, m)
+	}
+	return p.intersect(sites)
+}
+
+// intersect returns what sites have in common. It skips those that are nil.
+func (p *planner) intersect(sites []*site) (all *site) {
+	for _, h := range sites {
 		switch {
 		case h == nil:
 		case !slices.ContainsFunc(h.nodes, p.takesTasks):
@@ -133,24 +138,28 @@ func (p *planner) homeOf(t *api.Task) *home {
 		default:
 			both := slices.DeleteFunc(slices.Clone(h.nodes), func(i int) bool { return !slices.Contains(all.nodes, i) })
 			if len(both) == 0 {
-				return &home{
-					volume: h.volume, apart: h.names(p) + ", while " + all.data() + " is on " + all.names(p),
+				return &site{
+					volume: h.volume, place: h.place, apart: h.names(p) + ", while " + all.data() + " is on " + all.names(p),
 					reunion: p.reunite(h, all),
 				}
 			}
-			all = &home{volume: all.volume, nodes: both, held: slices.Concat(all.held, h.held), follows: all.follows && h.follows, database: all.database}
+			narrower := all
+			if len(h.nodes) < len(all.nodes) {
+				narrower = h
+			}
+			all = &site{volume: narrower.volume, place: narrower.place, nodes: both, held: slices.Concat(all.held, h.held), follows: all.follows && h.follows}
 		}
 	}
 	return all
 }
 
 // reunite returns a move that brings the volume of one home to the other; nil if neither volume can move.
-func (p *planner) reunite(from, to *home) *VolumeMove {
-	if len(p.shared.Nodes[from.volume]) > 0 && to.database == nil {
+func (p *planner) reunite(from, to *site) *VolumeMove {
+	if len(p.shared.Nodes[from.volume]) > 0 && to.place == nil {
 		from, to = to, from
 	}
 	source, target := slices.IndexFunc(from.nodes, p.takesTasks), slices.IndexFunc(to.nodes, p.takesTasks)
-	if len(p.shared.Nodes[from.volume]) > 0 || source < 0 || target < 0 {
+	if from.place != nil || len(p.shared.Nodes[from.volume]) > 0 || source < 0 || target < 0 {
 		return nil
 	}
 	return &VolumeMove{from.volume, p.nodes[from.nodes[source]].Hostname, p.nodes[to.nodes[target]].Hostname}
@@ -161,7 +170,7 @@ func (p *planner) takesTasks(i int) bool {
 }
 
 // homeOfVolume returns the home of one volume; nil if it has no data yet.
-func (p *planner) homeOfVolume(t *api.Task, m *api.Mount) *home {
+func (p *planner) homeOfVolume(t *api.Task, m *api.Mount) *site {
 	name := t.Fill(m.Source, nil)
 	if p.shared.Has(m, name) {
 		return p.sharers(m, name)
@@ -174,7 +183,7 @@ func (p *planner) homeOfVolume(t *api.Task, m *api.Mount) *home {
 	if data == nil {
 		return nil
 	}
-	h := &home{volume: name, removed: data.Removed, follows: data.Follows, standby: data.Standby}
+	h := &site{volume: name, removed: data.Removed, follows: data.Follows, standby: data.Standby}
 	for _, id := range data.Nodes {
 		h.nodes = append(h.nodes, p.position[id])
 	}
@@ -188,11 +197,11 @@ func (p *planner) homeOfVolume(t *api.Task, m *api.Mount) *home {
 
 // sharers returns the nodes that list a shared volume. It returns nil if any node can create the
 // volume from the spec.
-func (p *planner) sharers(m *api.Mount, name string) *home {
+func (p *planner) sharers(m *api.Mount, name string) *site {
 	if m.Driver != "" || len(p.shared.Nodes[name]) == 0 {
 		return nil
 	}
-	h := &home{volume: name}
+	h := &site{volume: name}
 	for _, id := range p.shared.Nodes[name] {
 		h.nodes = append(h.nodes, p.position[id])
 	}
@@ -201,8 +210,11 @@ func (p *planner) sharers(m *api.Mount, name string) *home {
 }
 
 // placeHome picks the best node among those that have the task's volumes.
-func (f *fit) placeHome(t *api.Task, h *home) (int, string) {
-	best := f.best(h.nodes, func(i int) bool { return f.objection(&t.Spec.Reservations, i) == nil })
+func (f *fit) placeHome(t *api.Task, h *site) (int, string) {
+	best := f.nodeForNewData(t, h.nodes)
+	if best < 0 {
+		best = f.best(h.nodes, func(i int) bool { return f.objection(&t.Spec.Reservations, i) == nil })
+	}
 	switch {
 	case best < 0:
 		return -1, cmp.Or(f.awaitsWork(t, h), f.unplaceable(t, h))
@@ -214,7 +226,7 @@ func (f *fit) placeHome(t *api.Task, h *home) (int, string) {
 
 // awaitsWork returns the reason of a task whose volume is held at its home, or "". The work may give the task another
 // home, as when a mirror leaves a drained node. So the task is not refused, and its service's clients wait.
-func (p *planner) awaitsWork(t *api.Task, h *home) string {
+func (p *planner) awaitsWork(t *api.Task, h *site) string {
 	for _, i := range h.nodes {
 		if work := p.snap.HoldOn(t, p.nodes[i]); work != "" && p.nodes[i].State == api.NodeReady {
 			return api.ReasonWaiting.Text(work)

@@ -101,7 +101,7 @@ func (r *Records) uses() (uses []use, shared map[string]bool) {
 		shared[name] = true
 	}
 	for _, t := range r.snap.Tasks {
-		if len(t.Spec.Mounts) == 0 || r.snap.Nodes[t.NodeID] == nil || !hasStarted(t) {
+		if len(t.Spec.Mounts) == 0 || r.snap.Nodes[t.NodeID] == nil || !t.HasStarted() {
 			continue
 		}
 		for i := range t.Spec.Mounts {
@@ -119,12 +119,6 @@ func (r *Records) uses() (uses []use, shared map[string]bool) {
 		return cmp.Or(cmp.Compare(a.task.Meta.Created, b.task.Meta.Created), a.task.CompareAge(b.task))
 	})
 	return uses, shared
-}
-
-// hasStarted reports whether a task may have written to its volumes.
-func hasStarted(t *api.Task) bool {
-	calledOff := t.Status.State == api.TaskShutdown && t.Status.ContainerID == ""
-	return !t.Status.State.Before(api.TaskStarting) && t.Status.State != api.TaskRejected && !calledOff
 }
 
 // placeOf returns the copy of a task's mount. It returns false if later tasks do not need the volume: it is

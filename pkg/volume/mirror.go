@@ -161,7 +161,7 @@ func PlanEnding(snap *api.Snapshot, name string, ending api.MirrorOrder) ([]api.
 // InUse reports whether a task on a mirror's primary may have the volume open.
 func InUse(snap *api.Snapshot, m *api.Mirror) bool {
 	for _, t := range snap.Tasks {
-		mayRun := hasStarted(t) && !t.Status.State.Terminal() || t.Absent()
+		mayRun := t.HasStarted() && !t.Status.State.Terminal() || t.Absent()
 		if mayRun && t.NodeID == m.Primary.Node && Mounts(snap, t, m.Volume) {
 			return true
 		}

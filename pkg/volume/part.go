@@ -9,7 +9,7 @@ import (
 // UsedBy returns the volumes in whose stored records each service has a copy. A service stays there after it has
 // stopped mounting the volume.
 func UsedBy(snap *api.Snapshot) map[api.ServiceID][]string {
-	stored, _ := storedVolumes.of(snap) // without readable records, no copy has services
+	stored, _ := storedVolumes.Of(snap) // without readable records, no copy has services
 	used := make(map[api.ServiceID][]string, len(stored))
 	for name, versions := range stored {
 		for _, c := range versions[0].Copies {

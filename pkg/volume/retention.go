@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/internal/decoded"
 )
 
 // A backup lives for the longest keep that its volume's policy has had since the backup was made. Only an admin
@@ -16,10 +17,10 @@ import (
 // Forever is the keep of a backup that was made without a policy.
 const Forever = time.Duration(math.MaxInt64)
 
-var storedBackups = decoded[api.VolumeBackup]{
-	kind:    BackupRecords,
-	group:   func(b *api.VolumeBackup) string { return b.Volume },
-	compare: CompareBackups,
+var storedBackups = decoded.Records[api.VolumeBackup]{
+	Kind:    BackupRecords,
+	Group:   func(b *api.VolumeBackup) string { return b.Volume },
+	Compare: CompareBackups,
 }
 
 // CompareBackups sorts backups oldest first.
@@ -29,7 +30,7 @@ func CompareBackups(a, b *api.VolumeBackup) int {
 
 // Backups returns the backups by the names of their volumes, oldest first. The caller must not change them.
 func Backups(snap *api.Snapshot) (map[string][]*api.VolumeBackup, error) {
-	return storedBackups.of(snap)
+	return storedBackups.Of(snap)
 }
 
 // Promise is an earlier policy's keep, for the backups up to a time.

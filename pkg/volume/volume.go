@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/internal/decoded"
 )
 
 // The kinds of records, with their IDs.
@@ -84,13 +85,13 @@ type Records struct {
 	retired   map[string][]RetiredCopy
 }
 
-var storedVolumes = decoded[Volume]{kind: volumeRecords, group: func(v *Volume) string { return v.Name }}
+var storedVolumes = decoded.Records[Volume]{Kind: volumeRecords}
 
 // Read returns the records of a state, with everything that its tasks, nodes and services have changed since the
 // records were stored.
 func Read(snap *api.Snapshot) *Records {
 	r := &Records{snap: snap, byName: map[string]*Volume{}, disputed: map[string]bool{}}
-	r.stored, r.err = storedVolumes.of(snap)
+	r.stored, r.err = storedVolumes.Of(snap)
 	migrated := snap.Cluster != nil && snap.Cluster.VolumesRecorded && r.err == nil
 	if migrated {
 		for name, stored := range r.stored {

@@ -52,31 +52,33 @@ var rules = map[string]rule{
 	"pkg/internal/mounttable": {pure: true},
 
 	// Planners.
-	"loadbalancer":     {pure: true, ours: []string{"pkg/api"}},
-	"pkg/ipam":         {pure: true, ours: []string{"internal/label", "pkg/api"}},
-	"pkg/addrset":      {pure: true},
-	"pkg/network":      {pure: true, ours: []string{"pkg/addrset", "pkg/api", "loadbalancer"}},
-	"pkg/outlier":      {pure: true, ours: []string{"pkg/api", "loadbalancer"}},
-	"pkg/database":     {pure: true, ours: []string{"internal/manual", "pkg/api"}},
-	"pkg/capacity":     {pure: true, ours: []string{"pkg/api", "pkg/network"}},
-	"pkg/orchestrator": {pure: true, ours: []string{"pkg/api", "pkg/capacity", "pkg/database", "pkg/volume"}},
-	"pkg/pki":          {pure: true, ours: []string{"pkg/api"}},
-	"pkg/scheduler":    {pure: true, ours: []string{"pkg/api", "pkg/database", "pkg/volume"}},
-	"pkg/seal":         {pure: true},
-	"pkg/acme/certs":   {pure: true, ours: []string{"pkg/api"}},
-	"pkg/backup":       {pure: true, ours: []string{"pkg/api", "pkg/seal"}},
-	"pkg/doctor":       {pure: true, ours: []string{"internal/label", "internal/manual", "internal/hostneeds", "pkg/api", "pkg/overview"}},
-	"pkg/overview":     {pure: true, ours: []string{"internal/label", "pkg/api"}},
-	"pkg/volume":       {pure: true, ours: []string{"pkg/api"}},
-	"pkg/passwords":    {pure: true, ours: []string{"pkg/api"}},
-	"pkg/find":         {pure: true, ours: []string{"pkg/api"}},
+	"loadbalancer":         {pure: true, ours: []string{"pkg/api"}},
+	"pkg/ipam":             {pure: true, ours: []string{"internal/label", "pkg/api"}},
+	"pkg/addrset":          {pure: true},
+	"pkg/network":          {pure: true, ours: []string{"pkg/addrset", "pkg/api", "loadbalancer"}},
+	"pkg/outlier":          {pure: true, ours: []string{"pkg/api", "loadbalancer"}},
+	"pkg/database":         {pure: true, ours: []string{"internal/manual", "pkg/api"}},
+	"pkg/home":             {pure: true, ours: []string{"pkg/api", "pkg/database", "pkg/find", "pkg/internal/decoded", "pkg/volume"}},
+	"pkg/internal/decoded": {pure: true, ours: []string{"pkg/api"}},
+	"pkg/capacity":         {pure: true, ours: []string{"pkg/api", "pkg/network"}},
+	"pkg/orchestrator":     {pure: true, ours: []string{"pkg/api", "pkg/capacity", "pkg/database", "pkg/volume"}},
+	"pkg/pki":              {pure: true, ours: []string{"pkg/api"}},
+	"pkg/scheduler":        {pure: true, ours: []string{"pkg/api", "pkg/database", "pkg/home", "pkg/volume"}},
+	"pkg/seal":             {pure: true},
+	"pkg/acme/certs":       {pure: true, ours: []string{"pkg/api"}},
+	"pkg/backup":           {pure: true, ours: []string{"pkg/api", "pkg/seal"}},
+	"pkg/doctor":           {pure: true, ours: []string{"internal/label", "internal/manual", "internal/hostneeds", "pkg/api", "pkg/overview"}},
+	"pkg/overview":         {pure: true, ours: []string{"internal/label", "pkg/api"}},
+	"pkg/volume":           {pure: true, ours: []string{"pkg/api", "pkg/internal/decoded"}},
+	"pkg/passwords":        {pure: true, ours: []string{"pkg/api"}},
+	"pkg/find":             {pure: true, ours: []string{"pkg/api"}},
 	// Planners that run other planners.
-	"pkg/change":             {pure: true, ours: []string{"internal/manual", "pkg/api", "pkg/capacity", "pkg/database", "pkg/find", "pkg/ipam", "pkg/network", "pkg/orchestrator", "pkg/passwords", "pkg/reconcile", "pkg/scheduler", "pkg/volume", "consensus/store"}},
+	"pkg/change":             {pure: true, ours: []string{"internal/manual", "pkg/api", "pkg/capacity", "pkg/database", "pkg/find", "pkg/home", "pkg/ipam", "pkg/network", "pkg/orchestrator", "pkg/passwords", "pkg/reconcile", "pkg/scheduler", "pkg/volume", "consensus/store"}},
 	"pkg/progress":           {pure: true, ours: []string{"pkg/api", "pkg/database", "pkg/find", "pkg/orchestrator", "pkg/overview", "pkg/scheduler"}},
 	"pkg/reconcile":          {pure: true, ours: []string{"pkg/api", "pkg/ipam", "pkg/orchestrator", "pkg/scheduler"}},
-	"pkg/reboot":             {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/database", "pkg/find", "pkg/orchestrator", "pkg/volume"}},
-	"pkg/risk":               {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/database", "pkg/find", "pkg/network", "pkg/overview", "pkg/reboot", "pkg/scheduler", "pkg/volume"}},
-	"pkg/internal/migration": {pure: true, ours: []string{"pkg/acme/certs", "pkg/api", "pkg/database", "pkg/feature/notify/news", "pkg/reboot", "pkg/volume"}},
+	"pkg/reboot":             {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/find", "pkg/home", "pkg/orchestrator", "pkg/volume"}},
+	"pkg/risk":               {pure: true, ours: []string{"pkg/api", "pkg/change", "pkg/database", "pkg/find", "pkg/home", "pkg/network", "pkg/overview", "pkg/reboot", "pkg/scheduler", "pkg/volume"}},
+	"pkg/internal/migration": {pure: true, ours: []string{"pkg/acme/certs", "pkg/api", "pkg/feature/notify/news", "pkg/home", "pkg/reboot", "pkg/volume"}},
 	"pkg/internal/crash":     {pure: true, ours: []string{"pkg/api", "pkg/plain"}},
 	"pkg/plain":              {pure: true},
 	"pkg/sizing":             {pure: true},
@@ -295,7 +297,7 @@ var rules = map[string]rule{
 
 // loop returns the packages that a loop may import: api, all planners, and more.
 func loop(more ...string) []string {
-	return append([]string{"pkg/api", "loadbalancer", "pkg/ipam", "pkg/network", "pkg/orchestrator", "pkg/outlier", "pkg/pki", "pkg/scheduler", "pkg/acme/certs", "pkg/database", "pkg/find", "pkg/progress", "pkg/reconcile", "pkg/volume"}, more...)
+	return append([]string{"pkg/api", "loadbalancer", "pkg/ipam", "pkg/network", "pkg/orchestrator", "pkg/outlier", "pkg/pki", "pkg/scheduler", "pkg/acme/certs", "pkg/database", "pkg/find", "pkg/home", "pkg/progress", "pkg/reconcile", "pkg/volume"}, more...)
 }
 
 // feature returns the packages that a feature may import: those of a loop, the seam, and more.

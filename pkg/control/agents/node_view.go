@@ -125,6 +125,7 @@ func ownView(t *api.Task) *api.Task {
 	view.Spec, view.Status, view.Fetch, view.NetworkOf = t.Spec, t.Status, t.Fetch, t.NetworkOf
 	view.ReadySince, view.Expects, view.Reason = t.ReadySince, t.Expects, t.Reason
 	view.MustBeReachable, view.ClosedRound = t.MustBeReachable, t.ClosedRound
+	view.Creates = t.Creates
 	view.Debut = t.Debut
 	view.Migration = t.Migration
 	return view

@@ -16,7 +16,7 @@ func (s *Server) Deploy(ctx context.Context, req *api.DeployRequest) (*api.Deplo
 	if err != nil {
 		return nil, err
 	}
-	return commitPrepared(ctx, s, edit, func(plan *change.Plan) *api.DeployResponse {
+	return feature.Commit(ctx, s.Manager, edit.Edit, func(plan *change.Plan) *api.DeployResponse {
 		outline := plan.Outline()
 		return &api.DeployResponse{
 			Services: serviceChanges(plan, &outline), Volumes: outline.Volumes,

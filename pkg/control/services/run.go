@@ -6,6 +6,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/feature"
+	"github.com/orch-dev/orch/pkg/home"
 )
 
 // Run creates the service for a task of `orch run`. A manager calls it for the user.
@@ -16,7 +17,7 @@ func (s *Server) Run(ctx context.Context, req *api.RunTaskRequest) (*api.OpenedR
 			return nil, err
 		}
 	}
-	var edit prepared
+	edit := change.Run{RunTaskRequest: req}
 	if file := req.Run.File; file != nil {
 		if len(file.Services) != 1 {
 			return nil, api.Errorf(api.CodeInvalid, "a run needs one service of the compose file, not %d", len(file.Services))
@@ -25,13 +26,12 @@ func (s *Server) Run(ctx context.Context, req *api.RunTaskRequest) (*api.OpenedR
 		if err := file.ValidateRun(); err != nil {
 			return nil, err
 		}
-		var err error
-		if edit, _, err = s.askNodesFor(ctx, file); err != nil {
+		if _, _, err := s.askNodesFor(ctx, file); err != nil {
 			return nil, err
 		}
+		edit.Directories = feature.AskDirectories(ctx, s.Manager, home.ToAsk(file.Services))
 	}
-	edit.Edit = change.Run{RunTaskRequest: req}
-	return commitPrepared(ctx, s, edit, func(plan *change.Plan) *api.OpenedRun {
+	return feature.Commit(ctx, s.Manager, edit, func(plan *change.Plan) *api.OpenedRun {
 		svc := plan.Outcomes[0].Service
 		return &api.OpenedRun{ID: svc.ID, Name: svc.Spec.Name}
 	})

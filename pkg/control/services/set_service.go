@@ -17,7 +17,7 @@ func (s *Server) SetService(ctx context.Context, req *api.SetServiceRequest) (*a
 	if err != nil {
 		return nil, err
 	}
-	return commitPrepared(ctx, s, edit, func(plan *change.Plan) *api.SetServiceResponse {
+	return feature.Commit(ctx, s.Manager, edit.Edit, func(plan *change.Plan) *api.SetServiceResponse {
 		outline := plan.Outline()
 		planned := outline.Services[0]
 		return &api.SetServiceResponse{
@@ -45,7 +45,7 @@ func (s *Server) prepareSetService(ctx context.Context, req *api.SetServiceReque
 	return p, nil
 }
 
-// toCheck returns a spec with only the mounts that are new: the nodes check their paths and volumes.
+// toCheck returns a spec with only the mounts that are new: the nodes check their volumes.
 func toCheck(old *api.Service, spec api.ServiceSpec) api.ServiceSpec {
 	if old != nil {
 		spec.Task.Mounts = slices.DeleteFunc(slices.Clone(spec.Task.Mounts), func(m api.Mount) bool {

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/home"
 	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/progress"
 	"github.com/orch-dev/orch/pkg/scheduler"
@@ -74,8 +74,8 @@ func whyTask(snap *api.Snapshot, t *api.Task, now time.Time) *api.Why {
 		why.Reasons = append(why.Reasons, fmt.Sprintf("the previous task may still serve on %s, where only the daemon is away: run `systemctl restart orch` there, and that task goes on", node.Hostname))
 	} else if move := scheduler.Reunion(snap, t, now); move != nil {
 		why.Reasons = append(why.Reasons, fmt.Sprintf("its volumes are on different nodes: `orch volume move %s --from %s --node %s` brings them together", move.Volume, move.From, move.To))
-	} else if home := scheduler.AwaitedDatabase(snap, t, now); home != nil {
-		why.Reasons = append(why.Reasons, fmt.Sprintf("it waits for %v, which is on %s: %s", home, home.Hostname, homeAdvice(snap, home)))
+	} else if place := scheduler.AwaitedPlace(snap, t, now); place != nil {
+		why.Reasons = append(why.Reasons, placeAdvice(snap, place))
 	} else if volume, where := scheduler.Awaits(snap, t, now); volume != "" {
 		why.Reasons = append(why.Reasons, fmt.Sprintf("it waits for its volume %s, which is on %s: %s", volume, where, volumeAdvice(snap, t, volume, where, now)))
 	}
@@ -97,18 +97,20 @@ func whyTask(snap *api.Snapshot, t *api.Task, now time.Time) *api.Why {
 	return why
 }
 
-// homeAdvice says how a database gets back to its files, or goes on without their node.
-func homeAdvice(snap *api.Snapshot, home *database.Home) string {
+// placeAdvice says which path a task waits for, and how it gets back to that path or goes on without its node.
+func placeAdvice(snap *api.Snapshot, place *home.Place) string {
+	n := snap.Nodes[place.Nodes[0]]
+	if n == nil {
+		return fmt.Sprintf("it waits for %v, which is on %s: that node was removed; %s", place, place.Home.Hostname, place.WayOut())
+	}
 	back := "make that node suit the task"
-	switch n := snap.Nodes[home.Node]; {
-	case n == nil:
-		return "that node was removed; " + home.WayOut()
+	switch {
 	case n.State != api.NodeReady:
 		back = "bring that node back"
 	case n.Availability != api.AvailabilityActive:
 		back = "run `orch node activate " + n.Hostname + "`"
 	}
-	return back + ". Otherwise " + home.WayOut()
+	return fmt.Sprintf("it waits for %v, which is on %s: %s. Otherwise %s", place, n.Hostname, back, place.WayOut())
 }
 
 // volumeAdvice says how a task gets to its volume on the nodes in where. It offers to give up the data only if no

@@ -179,7 +179,7 @@ func (g *group) check(p *change.Plan, m *api.Mirror, asked bool) error {
 	if err := g.records.CheckPhase(m.Volume, volume.Deploy); err != nil {
 		return err
 	}
-	if home := g.databaseHome(); home != nil {
+	if home := g.otherData(); home != nil {
 		p.Warn("volume %s cannot fail over, because its tasks also need %v on %s: see `orch risks`", m.Volume, home, home.Hostname)
 	}
 	if plain, _ := g.plainVolume(); plain != "" {

@@ -12,6 +12,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/feature"
+	"github.com/orch-dev/orch/pkg/home"
 	"github.com/orch-dev/orch/pkg/internal/mounttable"
 	"github.com/orch-dev/orch/pkg/wait"
 )
@@ -111,28 +112,40 @@ func fileSystemOf(path string, mounts []mounttable.Mount) (kind string) {
 	return kind
 }
 
-// pathsInterval is how often the leader asks about the paths of database servers that seem to be local.
+// pathsInterval is how often the leader asks the nodes about the paths of services.
 const pathsInterval = time.Minute
 
-// watchPaths notes the paths of database servers that are on a network file system, until ctx ends. A deploy asks
-// the nodes itself. This loop finds the paths of earlier deploys, and those that a node could not tell.
+// watchPaths notes which paths are on a network file system, and which nodes have the paths that some lack, until ctx
+// ends. A deploy asks the nodes itself. This loop finds the paths of earlier deploys, and what users have changed since.
 func watchPaths(ctx context.Context, m *feature.Manager) {
-	for wait.Sleep(ctx, pathsInterval) {
-		found := feature.AskPaths(ctx, m, onLocalPaths(m.Replica.Snapshot())...)
-		if len(found) == 0 {
+	for pause := firstPathsPause; wait.Sleep(ctx, pause); pause = pathsInterval {
+		snap := m.Replica.Snapshot()
+		shared := feature.AskPaths(ctx, m, onLocalPaths(snap)...)
+		answers := feature.AskDirectories(ctx, m, home.ToWatch(snap))
+		if len(shared)+len(answers.Asked) == 0 {
 			continue
 		}
-		_, err := m.Replica.CommitPlan(ctx, func(snap *api.Snapshot) ([]api.Change, error) { return notePaths(snap, found), nil })
+		_, err := m.Replica.CommitPlan(ctx, func(snap *api.Snapshot) ([]api.Change, error) {
+			return append(notePaths(snap, shared), home.PlanAnswers(snap, answers)...), nil
+		})
 		if err != nil && ctx.Err() == nil {
-			m.Log.Warn("cannot note the databases on network file systems", "err", err)
+			m.Log.Warn("cannot note what the nodes say about paths", "err", err)
 		}
 	}
 }
 
-// onLocalPaths returns the database servers whose path is not noted as shared.
+// firstPathsPause is short, because a directory holds its task until it is known to be shared.
+const firstPathsPause = 2 * time.Second
+
+// unsharedPaths returns the paths with a service's data that are not noted as shared.
+func unsharedPaths(svc *api.Service) []string {
+	return slices.DeleteFunc(home.MayBeShared(&svc.Spec), func(path string) bool { return slices.Contains(svc.SharedPaths, path) })
+}
+
+// onLocalPaths returns the services with such paths.
 func onLocalPaths(snap *api.Snapshot) (specs []api.ServiceSpec) {
 	for _, svc := range api.Sorted(snap.Services) {
-		if path := database.NodePathOf(&svc.Spec); path != "" && !slices.Contains(svc.SharedPaths, path) {
+		if len(unsharedPaths(svc)) > 0 {
 			specs = append(specs, svc.Spec)
 		}
 	}
@@ -142,9 +155,9 @@ func onLocalPaths(snap *api.Snapshot) (specs []api.ServiceSpec) {
 // notePaths adds the shared paths to their services. It removes none: a file server may be away for a while.
 func notePaths(snap *api.Snapshot, found database.Paths) (changes []api.Change) {
 	for _, svc := range api.Sorted(snap.Services) {
-		if path := database.NodePathOf(&svc.Spec); found[path] && !slices.Contains(svc.SharedPaths, path) {
+		if paths := slices.DeleteFunc(unsharedPaths(svc), func(path string) bool { return !found[path] }); len(paths) > 0 {
 			next := *svc
-			next.SharedPaths = slices.Concat([]string{path}, svc.SharedPaths)
+			next.SharedPaths = slices.Concat(paths, svc.SharedPaths)
 			changes = append(changes, api.Change{Service: &next})
 		}
 	}

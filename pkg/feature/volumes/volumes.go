@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/feature"
+	"github.com/orch-dev/orch/pkg/home"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/volume"
 )
@@ -44,7 +44,7 @@ func New(cfg Config) feature.Feature {
 		Name:  "volumes",
 		Check: checkWriters,
 		Plan: func(snap *api.Snapshot, now time.Time, _ func() string) ([]api.Change, time.Time) {
-			return append(database.PlanHomes(snap), volume.Step(snap, now)...), time.Time{}
+			return append(home.Step(snap), volume.Step(snap, now)...), time.Time{}
 		},
 		Survey:   survey,
 		Problems: databaseProblems,

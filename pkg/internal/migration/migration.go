@@ -10,8 +10,8 @@ import (
 
 	"github.com/orch-dev/orch/pkg/acme/certs"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/feature/notify/news"
+	"github.com/orch-dev/orch/pkg/home"
 	"github.com/orch-dev/orch/pkg/reboot"
 	"github.com/orch-dev/orch/pkg/volume"
 )
@@ -26,7 +26,7 @@ func Plan(snap *api.Snapshot, now time.Time) (changes []api.Change) {
 		snap, changes = snap.With(more), api.Merge(changes, more)
 	}
 	add(volume.Migrate(snap))
-	add(database.PlanHomes(snap)) // versions before 0.6 have recorded none
+	add(home.Step(snap)) // 0.6 has recorded only those of databases, and earlier versions none
 	add(certs.Migrate(snap, now))
 	add(reboot.Migrate(snap))
 	add(news.Migrate(snap))

@@ -9,8 +9,8 @@ import (
 	"github.com/orch-dev/orch/consensus"
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/feature/backups"
+	"github.com/orch-dev/orch/pkg/home"
 	"github.com/orch-dev/orch/pkg/leader"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
@@ -36,7 +36,7 @@ func noPeers() *rpc.Pool {
 // --abandon-volumes gives up a database in a lost manager's path, so the survey must name it.
 func TestSurveyNamesDatabases(t *testing.T) {
 	changes := databaseInAPath()
-	entry, err := store.Encode(append(changes, database.PlanHomes(store.After(store.New().Snapshot(), changes))...))
+	entry, err := store.Encode(append(changes, home.Step(store.After(store.New().Snapshot(), changes))...))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func TestRestoreNamesDatabases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if snap := saved.Snapshot(); database.HomeOf(snap, snap.Services["db"], 1) == nil {
+	if snap := saved.Snapshot(); len(home.Of(snap, snap.Services["db"], 1)) == 0 {
 		t.Error("the database would start on any node")
 	}
 	if !strings.Contains(strings.Join(left.Warnings, "\n"), lostDatabase) {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/orch-dev/orch/consensus"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/database"
+	"github.com/orch-dev/orch/pkg/home"
 	"github.com/orch-dev/orch/pkg/leader"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/volume"
@@ -57,7 +57,7 @@ func (s Survivor) Survey(ctx context.Context, kept consensus.Survived, own api.G
 		records := volume.Read(snap)
 		survey.Volumes = records.OnlyOn(survey.Gone)
 		survey.Mirrors = records.AdviseRecovery(survey.Gone)
-		survey.Databases = database.LostWith(snap, survey.Gone)
+		survey.Databases = home.LostWith(snap, survey.Gone)
 	}
 	return survey, nil
 }
@@ -188,7 +188,7 @@ func (s Survivor) SettleVolumes(ctx context.Context, survey *api.Survey, fate ap
 		return nil
 	}
 	_, err := s.Replica.CommitPlan(ctx, func(snap *api.Snapshot) ([]api.Change, error) {
-		return append(database.PlanAbandon(snap, survey.Gone), volume.PlanAbandon(snap, survey.Gone)...), nil
+		return home.PlanAbandon(snap, survey.Gone), nil
 	})
 	if err != nil {
 		return fmt.Errorf("this node is the only manager now, but tasks still wait for volumes of lost nodes (see `orch volume forget`): %w", err)

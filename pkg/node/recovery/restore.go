@@ -14,8 +14,8 @@ import (
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/backup"
-	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/feature/backups"
+	"github.com/orch-dev/orch/pkg/home"
 	"github.com/orch-dev/orch/pkg/internal/migration"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/seal"
@@ -99,7 +99,7 @@ func (s *Saved) PrepareFor(ctx context.Context, manager Survivor, addr string, f
 	}
 	left.Rehearsal, left.Isolated = s.rehearsal, s.Snapshot().IsIsolated()
 	isGone := func(id api.NodeID) bool { return s.whole.Nodes[id] == nil || isLost(s.whole.Nodes[id]) }
-	left.Warnings = slices.Concat(left.Warnings, database.LostWith(s.whole, isGone), backups.WithheldServices(s.Snapshot()))
+	left.Warnings = slices.Concat(left.Warnings, home.LostWith(s.whole, isGone), backups.WithheldServices(s.Snapshot()))
 	if err := amend(s.Store, func(snap *api.Snapshot) ([]api.Change, error) { return planWithout(snap, silent), nil }); err != nil {
 		return nil, err
 	}

@@ -11,9 +11,9 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
-	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/feature/volumes"
+	"github.com/orch-dev/orch/pkg/home"
 )
 
 // `docker stack deploy` without --prune creates a second service that writes to the volume of the first.
@@ -85,7 +85,7 @@ func TestDatabaseInAPathHasNoHome(t *testing.T) {
 	hasHome := func() bool {
 		task := &api.Task{ID: "t", ServiceID: s.web().ID, Slot: 1, NodeID: "n2", Spec: s.web().Spec.Task, Status: api.TaskStatus{State: api.TaskRunning}}
 		snap := s.Snapshot().With([]api.Change{{Task: task}})
-		return database.HomeOf(snap.With(database.PlanHomes(snap)), s.web(), 1) != nil
+		return len(home.Of(snap.With(home.Step(snap)), s.web(), 1)) > 0
 	}
 	expect(t, "a home after its creation", hasHome(), false)
 	s.send(api.DockerChange{}, nil, func(spec *swarm.ServiceSpec) { spec.TaskTemplate.ForceUpdate++ })

@@ -1,0 +1,93 @@
+package home
+
+import (
+	"cmp"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/volume"
+)
+
+// PlanDeparture applies the fate to all data that only a leaving node has. It returns an error if the fate does not allow
+// the loss of that data.
+func PlanDeparture(snap *api.Snapshot, node *api.Node, fate api.VolumeFate) ([]api.Change, error) {
+	leaves := func(id api.NodeID) bool { return id == node.ID }
+	changes, err := volume.PlanDeparture(snap, node, fate)
+	if fate == api.VolumesAbandoned {
+		return append(Read(snap).planAbandon(leaves), changes...), err
+	}
+	lost := LostWith(snap, leaves)
+	if len(lost) == 0 || fate != api.VolumesKept {
+		return changes, err
+	}
+	refusal := strings.Join(lost, ". ") + ". Otherwise give --abandon-volumes to start on any node without the files, or --await-volumes to wait until you have chosen a node"
+	if api.CodeOf(err) == api.CodeDataLoss { // the service must be free before its volumes can move
+		return nil, api.Errorf(api.CodeDataLoss, "%s.\n%v", refusal, err)
+	}
+	return nil, cmp.Or(err, api.Errorf(api.CodeDataLoss, "%s", refusal))
+}
+
+// PlanAbandon gives up all data on the selected nodes.
+func PlanAbandon(snap *api.Snapshot, gone func(api.NodeID) bool) []api.Change {
+	return append(Read(snap).planAbandon(gone), volume.PlanAbandon(snap, gone)...)
+}
+
+// planAbandon gives up the homes on the selected nodes. Other nodes may then create these directories.
+func (s *State) planAbandon(gone func(api.NodeID) bool) (changes []api.Change) {
+	given := map[string]directory{}
+	for _, name := range api.SortedKeys(s.homes) {
+		homes := slices.Clone(s.stored(name))
+		for i := range homes {
+			h := &homes[i]
+			h.Abandoned = h.Abandoned || gone(h.Node)
+			if d := s.directory(h.Path); d != nil && gone(h.Node) && !h.IsAnonymous() && !isFile(h.Path) {
+				given[path.Clean(h.Path)] = directory{Nodes: slices.DeleteFunc(slices.Clone(d.Nodes), gone), Made: true}
+			}
+		}
+		changes = append(changes, s.putHomes(name, homes)...)
+	}
+	for _, source := range api.SortedKeys(given) {
+		if d := given[source]; len(d.Nodes) == 0 || s.isMade(source) {
+			changes = append(changes, s.putDirectory(source, d)...)
+		}
+	}
+	return changes
+}
+
+// LostWith describes the data outside named volumes that only the selected nodes have, each with its way out.
+func LostWith(snap *api.Snapshot, gone func(api.NodeID) bool) (lost []string) {
+	s := Read(snap)
+	for _, svc := range api.Sorted(snap.Services) {
+		var first *Home
+		var what []string
+		for _, h := range s.Written(svc) {
+			if gone(h.Node) {
+				first, what = cmp.Or(first, h), append(what, h.String())
+			}
+		}
+		if first != nil {
+			lost = append(lost, fmt.Sprintf("service %s has %s only on %s: %s", svc.Spec.Name, strings.Join(slices.Compact(what), " and "), first.Hostname, first.WayOut()))
+		}
+	}
+	return lost
+}
+
+// Written returns the homes in which a service's own tasks have written, and for which they wait. A service that is
+// scaled to zero still has its first slot.
+func (s *State) Written(svc *api.Service) (homes []*Home) {
+	for _, stored := range s.stored(svc.Spec.Name) {
+		slot := max(stored.Slot, 1)
+		if slot > max(svc.Spec.Replicas, 1) && !stored.IsAnonymous() {
+			continue
+		}
+		for _, h := range s.Of(svc, slot) {
+			if h.Node == stored.Node && h.Owner == stored.Owner && path.Clean(h.Path) == path.Clean(stored.Path) {
+				homes = append(homes, h)
+			}
+		}
+	}
+	return homes
+}

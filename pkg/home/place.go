@@ -1,0 +1,186 @@
+package home
+
+import (
+	"path"
+	"slices"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+// Place says on which nodes a task finds one of its paths or anonymous volumes.
+type Place struct {
+	Path  string
+	Nodes []api.NodeID
+	// Home is set if the task has data there. Its node may have been removed.
+	Home *Home
+}
+
+// String names what the nodes have.
+func (p *Place) String() string {
+	if p.Home != nil {
+		return p.Home.String()
+	}
+	return "the path " + p.Path
+}
+
+// WayOut says how the task runs without these nodes.
+func (p *Place) WayOut() string {
+	if p.Home != nil {
+		return p.Home.WayOut()
+	}
+	return "copy that path to another node, and deploy again"
+}
+
+// Placed returns the nodes of the replicas that have got a node and have not ended, by the clean path of a bind mount.
+type Placed func(path string) []api.NodeID
+
+// Places returns the limits that a slot's data and paths put on its next task.
+func (s *State) Places(svc *api.Service, slot int, placed Placed) (places []Place) {
+	for _, h := range s.Of(svc, slot) {
+		places = append(places, Place{h.Path, []api.NodeID{h.Node}, h})
+	}
+	if len(s.directories) == 0 {
+		return places
+	}
+	for i := range svc.Spec.Task.Mounts {
+		m := &svc.Spec.Task.Mounts[i]
+		hasHome := slices.ContainsFunc(places, func(p Place) bool { return p.Home != nil && p.Home.isDirectory(m.Source) })
+		if hasHome || s.directory(m.NodePath()) == nil {
+			continue
+		}
+		if nodes := s.nodesFor(svc, slot, m, placed); len(nodes) > 0 {
+			places = append(places, Place{Path: m.NodePath(), Nodes: nodes})
+		}
+	}
+	return places
+}
+
+// nodesFor returns the nodes for a recorded path that has no home; none if any node will do.
+func (s *State) nodesFor(svc *api.Service, slot int, m *api.Mount, placed Placed) []api.NodeID {
+	r, source := s.roleOf(svc, m), nodePathOf(m)
+	if s.hasWritten(svc, r.key(slot), m) && r.holds() || s.isShared(source) { // the user has chosen the node, or all have the path
+		return nil
+	}
+	if r == together {
+		if id := s.nodeOfSharer(svc, source, placed); id != "" {
+			return []api.NodeID{id}
+		}
+	}
+	nodes := s.nodesWith(svc, source)
+	switch {
+	case !s.isMade(source):
+		return nodes
+	case r == onEachNode:
+		nodes = nil
+	case r == alone: // the other servers have theirs
+		nodes = slices.DeleteFunc(nodes, func(id api.NodeID) bool { return s.isHomeOn(id, source) || slices.Contains(placed(source), id) })
+	}
+	if len(nodes) == 0 {
+		return s.nodesThatCreate(source)
+	}
+	return nodes
+}
+
+// hasWritten reports whether a slot has data in a mount that the user has not given up.
+func (s *State) hasWritten(svc *api.Service, key int, m *api.Mount) bool {
+	h := s.ownHome(svc, key, m.Source)
+	return h != nil && !h.Abandoned
+}
+
+// nodeOfSharer returns the node of a task that has a directory before any has written there; "" if there is none.
+func (s *State) nodeOfSharer(svc *api.Service, source string, placed Placed) api.NodeID {
+	suitable := s.suitable(svc)
+	for _, u := range s.usersAround(source) {
+		for _, id := range placed(path.Clean(u.mount.Source)) {
+			if slices.Contains(suitable, id) && !s.isAbandonedOn(id, source) {
+				return id
+			}
+		}
+	}
+	return ""
+}
+
+// nodesWith returns the suitable nodes that are known to have a path, without those whose files the user has given up.
+func (s *State) nodesWith(svc *api.Service, source string) []api.NodeID {
+	known := s.directory(source).Nodes
+	if len(known) == 0 {
+		return nil
+	}
+	return slices.DeleteFunc(s.suitable(svc), func(id api.NodeID) bool { return !slices.Contains(known, id) || s.isAbandonedOn(id, source) })
+}
+
+// nodesThatCreate returns the nodes that have a directory or can create it; none if all can.
+func (s *State) nodesThatCreate(source string) []api.NodeID {
+	able := slices.DeleteFunc(api.SortedKeys(s.snap.Nodes), func(id api.NodeID) bool {
+		return !s.createsDirectories(id) && !slices.Contains(s.directory(source).Nodes, id)
+	})
+	if len(able) == len(s.snap.Nodes) {
+		return nil
+	}
+	return able
+}
+
+// createsDirectories reports whether a node knows api.Task.Creates.
+func (s *State) createsDirectories(id api.NodeID) bool {
+	return s.snap.Nodes[id].Info.Speaks() >= api.ThisProtocol
+}
+
+// isHomeOn reports whether any service has data in a directory of a node.
+func (s *State) isHomeOn(node api.NodeID, source string) bool {
+	return slices.ContainsFunc(s.homesAround(source), func(h heldPath) bool { return h.Node == node && !h.Abandoned && h.isDirectory(source) })
+}
+
+func (s *State) isAbandonedOn(node api.NodeID, source string) bool {
+	return slices.ContainsFunc(s.homesAround(source), func(h heldPath) bool { return h.Node == node && h.Abandoned })
+}
+
+func (s *State) isAbandoned(source string) bool {
+	return slices.ContainsFunc(s.homesAround(source), func(h heldPath) bool { return h.Abandoned })
+}
+
+// IsMissingOn reports whether orch has yet to create a directory on a node.
+func (s *State) IsMissingOn(source string, node api.NodeID) bool {
+	return s.isMade(source) && !slices.Contains(s.directory(source).Nodes, node) && !s.isHomeOn(node, source)
+}
+
+// Creates returns the directories that a task's node creates if they are missing. A directory that has had data is not
+// among them: the task would start empty after a disk has failed to mount.
+func (s *State) Creates(svc *api.Service, t *api.Task, on *api.Node) (paths []string) {
+	for i := range t.Spec.Mounts {
+		m := &t.Spec.Mounts[i]
+		if m.Type == api.MountBind && s.isMade(m.Source) && s.isNewOn(svc, t.Slot, m, on.ID) {
+			paths = append(paths, t.Fill(m.Source, on))
+		}
+	}
+	return paths
+}
+
+func (s *State) isNewOn(svc *api.Service, slot int, m *api.Mount, node api.NodeID) bool {
+	r := s.roleOf(svc, m)
+	switch {
+	case r.holds() && s.hasWritten(svc, r.key(slot), m):
+		return false
+	case hasPlaceholder(m.Source):
+		return true
+	case s.isHomeOn(node, m.Source):
+		return false
+	case r == whereItIs:
+		return len(s.nodesWith(svc, m.Source)) == 0
+	}
+	return r == onEachNode || !slices.Contains(s.directory(m.Source).Nodes, node)
+}
+
+// Ties returns the directories by which a service must run beside others, or its replicas beside each other. Services
+// with nested directories get the same one.
+func (s *State) Ties(svc *api.Service) (paths []string) {
+	for i := range svc.Spec.Task.Mounts {
+		m := &svc.Spec.Task.Mounts[i]
+		isLimited := mayBeData(m) && s.directory(m.Source) != nil && !s.isMade(m.Source) && !svc.Spec.Mode.Global()
+		if !isLimited && s.roleOf(svc, m) != together {
+			continue
+		}
+		outer := append([]string{path.Clean(m.Source)}, s.outerDirectories(m.Source)...)
+		paths = append(paths, outer[len(outer)-1])
+	}
+	return paths
+}
