@@ -50,7 +50,7 @@ func (a *Agent) Halt(ctx context.Context, inOrder HaltOrder) error {
 	go news.renew(renewing)
 	for _, t := range tasks {
 		stop := func() error { return a.haltTask(ctx, t, news) }
-		if _, isServer := database.Find(&t.Spec); !isServer {
+		if !database.Recognize(&t.Spec).IsMounted() {
 			clients.Go(func() error { return inOrder(t, stop) })
 			continue
 		}

@@ -66,7 +66,7 @@ func (r *taskRunner) isSpared(t *api.Task, seen sight) bool {
 	if !t.Debut {
 		return seen.mayInitialize
 	}
-	_, isDatabase := database.Find(&t.Spec)
+	isDatabase := database.Recognize(&t.Spec).IsMounted()
 	return isDatabase || (seen.debutsWithFiles && r.loopbackTime() < storagePatience)
 }
 

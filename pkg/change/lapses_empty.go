@@ -38,7 +38,7 @@ func (p *Plan) findEmptyPlaces() {
 func (p *Plan) findRemovedDatabases() {
 	for _, o := range p.Outcomes {
 		svc := o.Service
-		if o.Action != api.ActionRemoved || !database.StartsServer(&svc.Spec) {
+		if o.Action != api.ActionRemoved || !database.RecognizeService(&svc.Spec).Starts() {
 			continue
 		}
 		files := home.AnonymousOf(p.in.Snapshot, svc)

@@ -118,7 +118,8 @@ func (p *Plan) movableDatabases() (databases []*api.Service) {
 
 // hasNoDataMount reports whether a service runs a database that has neither a named volume nor a path for its files.
 func hasNoDataMount(spec *api.ServiceSpec) bool {
-	return database.StartsServer(spec) && !database.IsServer(spec)
+	server := database.RecognizeService(spec)
+	return server.Starts() && !server.IsMounted()
 }
 
 // mayReplaceTasks reports whether the plan updates or restarts a service.

@@ -46,7 +46,7 @@ func Moves(snap *api.Snapshot, old, next *api.Service) (moves []Move) {
 	if relocated {
 		moves = append(moves, Move{Relocation: relocation, IsDatabase: true})
 	}
-	data, isServer := database.Serves(&old.Spec)
+	data, isServer := database.RecognizeService(&old.Spec).Files()
 	for i := range old.Spec.Task.Mounts {
 		m := &old.Spec.Task.Mounts[i]
 		hasDatabase := isServer && data.Mount.Target == m.Target
@@ -164,7 +164,7 @@ func targetOf(svc *api.Service, place database.Place) string {
 // redisMoves returns the anonymous volumes with files that a Redis exchanges for a named volume or a path. Many a Redis
 // is a cache, but whoever gives it a volume wants to keep its data.
 func redisMoves(snap *api.Snapshot, old, next *api.Service) (moves []Move) {
-	if !database.IsRedis(&old.Spec.Task) || !mounts(&old.Spec, &next.Spec) {
+	if database.Recognize(&old.Spec.Task).Product != database.Redis || !mounts(&old.Spec, &next.Spec) {
 		return nil
 	}
 	for _, t := range find.Tasks(snap, old.ID) {

@@ -125,7 +125,8 @@ func (p *Plan) firewallsAgainst(svc *api.Service, port api.Port) (_ api.Bypassed
 }
 
 func isDatabase(spec *api.ServiceSpec) bool {
-	return database.StartsServer(spec) || database.IsRedis(&spec.Task)
+	server := database.RecognizeService(spec)
+	return server.Starts() || server.Product == database.Redis
 }
 
 // checkPublicDatabase skips the ports that a database had before. They were public, or lose a guard.

@@ -59,7 +59,7 @@ func staysSingleton(old *api.Service, spec *api.ServiceSpec) bool {
 		return false
 	}
 	dir, undecided := database.Undecided(spec)
-	had, wasServer := database.Serves(&old.Spec)
+	had, wasServer := database.RecognizeService(&old.Spec).Files()
 	if !undecided || !wasServer {
 		return false
 	}

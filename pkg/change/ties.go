@@ -154,7 +154,7 @@ func servesPath(spec *api.TaskSpec) bool {
 	if !slices.ContainsFunc(spec.Mounts, hasPath) {
 		return false
 	}
-	data, isServer := database.Find(spec)
+	data, isServer := database.Recognize(spec).Files()
 	return isServer && hasPath(*data.Mount)
 }
 

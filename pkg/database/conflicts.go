@@ -90,7 +90,7 @@ func (s *State) conflicts() (conflicts []Conflict) {
 // claims returns the claims of all services that allow one writer, by name.
 func (s *State) claims() (claims []claim) {
 	for _, svc := range s.snap.Services {
-		data, isServer := Serves(&svc.Spec)
+		data, isServer := RecognizeService(&svc.Spec).Files()
 		if isServer && !AllowsMany(&svc.Spec, data.Mount) {
 			claims = append(claims, s.claimsOf(svc, data)...)
 		}

@@ -6,28 +6,26 @@ import (
 	"maps"
 	"path"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-var (
-	// otherPurpose matches the mount points of sockets, settings and scripts.
-	otherPurpose = regexp.MustCompile(`^/(run|var/run|var/log|tmp|etc|dev|docker-entrypoint[^/]*)(/|$)`)
-	// nearData matches the mount points at which users expect a database.
-	nearData = regexp.MustCompile(`^/(var/lib|data|bitnami)(/|$)`)
-	// readsPGData matches the images of PostgreSQL and of its extensions.
-	readsPGData = regexp.MustCompile(`postg|pgvector|timescale`)
-	// namesSettings matches the options with which MongoDB reads a file of settings.
-	namesSettings = regexp.MustCompile(`(^|\s)(--config|-f)[= ]`)
-	// serverWords are in each name that serverImage or readsPGData matches. A search for them is much faster.
-	serverWords = []string{"mysql", "mariadb", "percona", "postg", "pgvector", "timescale", "mongo"}
-)
+// hasOtherPurpose reports whether a mount point is one for sockets, settings or scripts.
+func hasOtherPurpose(target string) bool {
+	return isWithinAny(target, "/run", "/var/run", "/var/log", "/tmp", "/etc", "/dev") || strings.HasPrefix(target, "/docker-entrypoint")
+}
 
-// mongoDir is also the home directory in MongoDB's image, so its shell writes files there.
-const mongoDir = "/data/db"
+// isNearData reports whether users expect a database at a mount point.
+func isNearData(target string) bool { return isWithinAny(target, "/var/lib", "/data", "/bitnami") }
+
+func isWithinAny(name string, dirs ...string) bool {
+	return slices.ContainsFunc(dirs, func(dir string) bool { return isWithin(name, dir) })
+}
+
+// namesSettings reports whether the command of a MongoDB names a file of settings.
+func namesSettings(spec *api.TaskSpec) bool { return hasOption(spec.Command, "--config", "-f") }
 
 // Misplaced is a database whose files are outside the volume or the path that its user has given it.
 type Misplaced struct {
@@ -45,7 +43,7 @@ type Misplaced struct {
 // MisplacedIn judges a task by what its node has reported. It returns nil if the task is no database, if its files
 // are in the right place, or if it has no mount for them: such a database is not meant to last.
 func MisplacedIn(t *api.Task) *Misplaced {
-	if len(t.Spec.Mounts) == 0 || !mayBeMisplaced(t) || !runsServer(&t.Spec) {
+	if len(t.Spec.Mounts) == 0 || !mayBeMisplaced(t) || Recognize(&t.Spec).Certainty == NoServer {
 		return nil
 	}
 	l := layoutOf(t)
@@ -67,7 +65,7 @@ func MisplacedIn(t *api.Task) *Misplaced {
 
 // AnonymousDir returns the mount point of the anonymous volume with the files of a task's server; "" if there is none.
 func AnonymousDir(t *api.Task) string {
-	if t.Status.AnonymousVolumes == "" || !mayBeMisplaced(t) || !runsServer(&t.Spec) {
+	if t.Status.AnonymousVolumes == "" || !mayBeMisplaced(t) || Recognize(&t.Spec).Certainty == NoServer {
 		return ""
 	}
 	l := layoutOf(t)
@@ -84,29 +82,31 @@ func mayBeMisplaced(t *api.Task) bool {
 	if t.Spec.Attended != nil {
 		return false
 	}
-	isKnownDir := func(target string) bool { return dataDir.MatchString(target) || inPostgresHome(target) }
+	isKnownDir := func(target string) bool { return productAt(target) != nil || inPostgresHome(target) }
 	if slices.ContainsFunc(api.MountPoints(t.Status.AnonymousVolumes).All(), isKnownDir) {
 		return true
 	}
 	files := t.Status.Files
 	hasSigns := t.Status.AnonymousVolumes != "" || files.Empty != "" || files.PGData != ""
-	return hasSigns && slices.ContainsFunc(serverWords, func(word string) bool { return strings.Contains(t.Spec.Image, word) })
+	return hasSigns && slices.ContainsFunc(fileProducts, func(p *Product) bool { return p.isNamedIn(t.Spec.Image) })
 }
 
-func inPostgresHome(target string) bool { return isWithin(target, "/var/lib/postgresql") }
+func inPostgresHome(target string) bool { return isWithin(target, postgresHome) }
 
 // HasLeft reports whether a task runs a server that is told to write to a mount, and not to its anonymous volume at target.
 func HasLeft(t *api.Task, target string) bool {
-	if !runsServer(&t.Spec) || hasOwnProgram(&t.Spec) {
+	l := layoutOf(t)
+	if l.server.Certainty == NoServer || l.server.hasOwnProgram {
 		return false
 	}
-	holder := layoutOf(t).holder()
+	holder := l.holder()
 	return holder != target && MountsOver(&t.Spec, holder)
 }
 
 // layout is what a task's spec and its node say about the place of a server's files.
 type layout struct {
 	spec      *api.TaskSpec
+	server    Server
 	files     api.VolumeFiles
 	anonymous []string   // the mount points of the anonymous volumes that may have files, innermost first
 	declared  *api.Mount // has the files according to the spec; nil if no mount does
@@ -114,17 +114,15 @@ type layout struct {
 }
 
 func layoutOf(t *api.Task) layout {
-	l := layout{spec: &t.Spec, files: t.Status.Files, anonymous: t.Status.AnonymousData().All()}
+	l := layout{spec: &t.Spec, server: Recognize(&t.Spec), files: t.Status.Files, anonymous: t.Status.AnonymousData().All()}
 	l.anonymous = slices.DeleteFunc(l.anonymous, func(target string) bool { return MountsOver(&t.Spec, target) })
 	slices.Reverse(l.anonymous)
-	if data, isServer := Find(&t.Spec); isServer {
-		l.declared = data.Mount
-	}
-	isPostgres := readsPGData.MatchString(repository(t.Spec.Image)) || slices.ContainsFunc(l.anonymous, inPostgresHome)
+	l.declared = l.server.data.Mount
+	isPostgres := PostgreSQL.isNamedIn(repository(t.Spec.Image)) || slices.ContainsFunc(l.anonymous, inPostgresHome)
 	switch {
 	case isPostgres:
 		l.dir = cmp.Or(flaggedDir(&t.Spec), l.files.PGData, chosenDir(&t.Spec))
-	case serverImage.MatchString(t.Spec.Image):
+	case l.server.hasCommonImage:
 		l.dir = cmp.Or(flaggedDir(&t.Spec), configServerDir(&t.Spec))
 	}
 	l.dir = t.Fill(l.dir, nil)
@@ -133,8 +131,7 @@ func layoutOf(t *api.Task) layout {
 
 // configServerDir returns the default directory of a config server of MongoDB; "" for other servers.
 func configServerDir(spec *api.TaskSpec) string {
-	command := strings.Join(spec.Command, " ")
-	if strings.Contains(command, "--configsvr") && !namesSettings.MatchString(command) {
+	if strings.Contains(strings.Join(spec.Command, " "), "--configsvr") && !namesSettings(spec) {
 		return "/data/configdb"
 	}
 	return ""
@@ -165,8 +162,8 @@ func (l layout) meantMount() (meant *api.Mount) {
 	}
 	for i := range l.spec.Mounts {
 		m := &l.spec.Mounts[i]
-		isVolume := m.NamedVolume() && !m.IsCache() && !otherPurpose.MatchString(m.Target)
-		isDirectory := m.Type == api.MountBind && nearData.MatchString(m.Target) && path.Ext(m.Target) == ""
+		isVolume := m.NamedVolume() && !m.IsCache() && !hasOtherPurpose(m.Target)
+		isDirectory := m.Type == api.MountBind && isNearData(m.Target) && path.Ext(m.Target) == ""
 		switch {
 		case m.ReadOnly, !isVolume && !isDirectory:
 		case meant == nil, l.files.Empty.Has(m.Target):
@@ -206,7 +203,7 @@ func (l layout) strayVolume(meant *api.Mount) string {
 	for _, target := range l.anonymous {
 		hidesDeclared := l.declared != nil && isWithin(target, l.declared.Target)
 		isUsedInstead := l.files.Filled.Has(target) && !declaredIsUsed && !l.mayBeFromShell(target, meant)
-		if dataDir.MatchString(target) && (hidesDeclared || isUsedInstead) {
+		if productAt(target) != nil && (hidesDeclared || isUsedInstead) {
 			return target
 		}
 	}
@@ -220,7 +217,7 @@ func (l layout) mayBeFromShell(target string, meant *api.Mount) bool {
 	if target != mongoDir || meantIsUnused {
 		return false
 	}
-	return hasOwnProgram(l.spec) || namesSettings.MatchString(strings.Join(l.spec.Command, " "))
+	return l.server.hasOwnProgram || namesSettings(l.spec)
 }
 
 // mayFillMount reports whether the server should write to one of its mounts. A ready task may not have begun yet.
@@ -230,24 +227,24 @@ func (l layout) mayFillMount() bool {
 	}
 	isBitnamiImage := strings.Contains(l.spec.Image, "bitnami")
 	suitsImage := isBitnamiImage == isWithin(l.declared.Target, "/bitnami")
-	hasSettings := slices.ContainsFunc(l.spec.Mounts, func(m api.Mount) bool { return settingsPath.MatchString(m.Target) })
-	return suitsImage && !hasSettings
+	mountsSettings := slices.ContainsFunc(l.spec.Mounts, func(m api.Mount) bool { return hasSettings(m.Target) })
+	return suitsImage && !mountsSettings
 }
 
 // writesToContainer reports whether a ready server has its files in no mount at all.
 func (l layout) writesToContainer(meant *api.Mount) bool {
-	if !serverImage.MatchString(l.spec.Image) || hasOwnProgram(l.spec) || l.mayFillMount() {
+	if l.server.Certainty != Certain || l.mayFillMount() {
 		return false
 	}
 	mayHaveFiles := func(m api.Mount) bool {
-		hasSettings := m.ReadOnly || otherPurpose.MatchString(m.Target)
-		return !hasSettings && !l.files.Empty.Has(m.Target)
+		isForOtherFiles := m.ReadOnly || hasOtherPurpose(m.Target)
+		return !isForOtherFiles && !l.files.Empty.Has(m.Target)
 	}
 	if !slices.ContainsFunc(l.spec.Mounts, mayHaveFiles) {
 		return true
 	}
 	// Another mount may have the files, unless the image is known to follow its PGDATA.
-	followsPGData := postgresImage.MatchString(repository(l.spec.Image))
+	followsPGData := l.server.Product == PostgreSQL && l.server.hasOfficialImage()
 	return followsPGData && l.strayDir() != "" && !l.files.Filled.Has(meant.Target)
 }
 

@@ -3,9 +3,7 @@ package database
 import (
 	"cmp"
 	"path"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -59,7 +57,7 @@ func Relocated(home *AnonymousVolume, old, next *api.Service) (Relocation, bool)
 		return cmp.Or(chosenDir(&svc.Spec.Task), imageDir, home.Path)
 	}
 	keepsVolume := next.ID == old.ID && !MountsOver(&next.Spec.Task, home.Path)
-	if !mayServe(&next.Spec) || (keepsVolume && dirOf(old) == dirOf(next)) {
+	if !relocates(&next.Spec, Possible) || (keepsVolume && dirOf(old) == dirOf(next)) {
 		return Relocation{}, false
 	}
 	r := Relocation{Anonymous: home}
@@ -74,11 +72,11 @@ func Relocated(home *AnonymousVolume, old, next *api.Service) (Relocation, bool)
 // RelocatedBySpec reports whether next has another directory than old. Unlike Relocated, it compares only their specs,
 // and ignores what nodes have reported about the files.
 func RelocatedBySpec(old, next *api.Service) (Relocation, bool) {
-	if !mayServe(&old.Spec) || !isKnownServer(&old.Spec) {
-		return Relocation{}, false
+	needed := Likely
+	if repository(old.Spec.Task.Image) == repository(next.Spec.Task.Image) {
+		needed = Possible
 	}
-	sameProgram := repository(old.Spec.Task.Image) == repository(next.Spec.Task.Image)
-	if !mayServe(&next.Spec) || (!sameProgram && !isKnownServer(&next.Spec)) {
+	if !relocates(&old.Spec, Likely) || !relocates(&next.Spec, needed) {
 		return Relocation{}, false
 	}
 	before, wasMounted := mountedDirectory(old)
@@ -101,21 +99,16 @@ func Succeeds(old, next *api.ServiceSpec) bool {
 	return IsServer(old) && repository(old.Task.Image) == repository(next.Task.Image)
 }
 
-// mayServe returns false for jobs, tools and shells, whatever their image.
-func mayServe(spec *api.ServiceSpec) bool {
-	return !spec.Mode.Job() && spec.Task.Attended == nil && runsServer(&spec.Task)
-}
-
-func isKnownServer(spec *api.ServiceSpec) bool {
-	if IsRedis(&spec.Task) { // some files mount its volume at MongoDB's path
-		return false
-	}
-	return IsServer(spec) || (serverImage.MatchString(spec.Task.Image) && !hasOwnProgram(&spec.Task))
+// relocates reports whether a change of a service's directory concerns a server that is at least so certain.
+// Redis does not count, although some files mount its volume at MongoDB's path.
+func relocates(spec *api.ServiceSpec, least Certainty) bool {
+	s := RecognizeService(spec)
+	return s.Certainty >= least && s.Product != Redis && spec.Task.Attended == nil
 }
 
 // mountedDirectory returns the directory of the first server, if that is in a named volume or a path of the node.
 func mountedDirectory(svc *api.Service) (Directory, bool) {
-	data, isServer := Serves(&svc.Spec)
+	data, isServer := RecognizeService(&svc.Spec).Files()
 	if !isServer {
 		return Directory{}, false
 	}
@@ -130,22 +123,6 @@ func mountedDirectory(svc *api.Service) (Directory, bool) {
 		data.below = below
 	}
 	return data.Of(taskOf(svc, api.SlotKey{Slot: 1}), nil), true
-}
-
-// officialPostgres matches Docker's image of PostgreSQL and the common ones that are built on it, with the major version.
-var officialPostgres = regexp.MustCompile(`^(?:docker\.io/)?(?:(?:library/)?postgres:|postgis/postgis:|pgvector/pgvector:(?:[\d.]+-)?pg)(\d+)`)
-
-// postgresLayout returns the default directory of such an image, and the image's own volume with a slash at its end.
-// Both are empty for other images. A plan has no container yet that could tell.
-func postgresLayout(image string) (dir, volume string) {
-	match := officialPostgres.FindStringSubmatch(image)
-	if match == nil {
-		return "", ""
-	}
-	if major, _ := strconv.Atoi(match[1]); major >= 18 {
-		return "/var/lib/postgresql/" + match[1] + "/docker", "/var/lib/postgresql/"
-	}
-	return "/var/lib/postgresql/data", "/var/lib/postgresql/data/"
 }
 
 func (d Directory) place() Place {

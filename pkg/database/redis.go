@@ -11,7 +11,7 @@ import (
 // MayKeepWritesInMemory reports whether a task is a Redis whose command does not turn its append-only file on.
 // A file of settings may still do that.
 func MayKeepWritesInMemory(spec *api.TaskSpec) bool {
-	if !IsRedis(spec) {
+	if Recognize(spec).Product != Redis {
 		return false
 	}
 	logsWrites := false
@@ -41,7 +41,7 @@ func RedisArguments(spec *api.TaskSpec) string {
 	entrypoint, command := programOf(spec)
 	words := slices.Concat(entrypoint, command)
 	for i, word := range words {
-		for _, program := range []string{"redis-server", "valkey-server"} {
+		for _, program := range Redis.programs {
 			if at := strings.LastIndex(word, program+" "); at >= 0 {
 				return firstCommand(word[at+len(program)+1:])
 			}

@@ -1,7 +1,10 @@
 // Package database keeps each database server alone on its own files. It is a planner. It recognises MySQL, MariaDB,
 // PostgreSQL and MongoDB by a task's mounts and command:
 //
-//	server.go     says whether a task is a server, and which directory it has
+//	products.go   has a row for each product
+//	recognize.go  turns a spec into a Server, which all other code reads; command.go reads its command
+//	server.go     says which directory a server has
+//	protection.go says which preset can dump a server, and whether it flushes its commits
 //	state.go      says which nodes see the same directory
 //	conflicts.go  finds specs whose servers cannot have a directory each; a change must not add one
 //	tasks.go      says which task keeps a new server off a node, and which servers share a directory today
@@ -16,132 +19,15 @@ package database
 import (
 	"cmp"
 	"path"
-	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
-)
-
-var (
-	// dataDir matches the data directories of the common images. Other paths below them have settings or archives.
-	dataDir = regexp.MustCompile(`^/(var/lib/mysql(/data)?|var/lib/postgresql(/\d+)?(/(data|main|docker))?(/pgdata)?|data/db|` +
-		`bitnami/(mysql|mariadb|postgresql|mongodb)(/data(/db)?)?)$`)
-	// dataFlag matches a server's option that names its directory.
-	dataFlag = regexp.MustCompile(`(?:^|\s)(?:--datadir|--dbpath|-D)[= ](/[^\s;]+)`)
-	// startsServer matches a command or a line for a shell that starts a server.
-	startsServer = regexp.MustCompile(`(^|[;&\n]|sh -\w*c\s|exec\s|entrypoint\.sh\s|(gosu|su-exec|numactl)\s\S+\s)\s*(\S*/)?(postgres|mysqld|mysqld_safe|mariadbd|mongod)(\s|$)`)
-	// serverImage matches the common images of servers, from any registry.
-	serverImage = regexp.MustCompile(`(^|/)(mysql|mariadb|percona|postgres|postgresql|postgis|pgvector|timescaledb|mongo|mongodb)` +
-		`(-server|-community-server|-ha)?(:[^/]*)?(@.*)?$`)
 )
 
 // Data is the place of a server's files in its spec.
 type Data struct {
 	Mount *api.Mount
 	below string // the path from the mount point; may have placeholders
-}
-
-// Find returns the data of a task that runs a server. It returns false for other tasks, and for a server whose files
-// belong to its slot or container anyway, as in an anonymous volume.
-func Find(spec *api.TaskSpec) (Data, bool) {
-	if len(spec.Mounts) == 0 || informs(spec) {
-		return Data{}, false
-	}
-	data := locate(spec)
-	m := data.Mount
-	if m == nil || m.ReadOnly || !runsServer(spec) {
-		return Data{}, false
-	}
-	return data, m.NamedVolume() || m.Type == api.MountBind
-}
-
-// locate returns the innermost mount with the server's files. Data.Mount is nil if there is none.
-func locate(spec *api.TaskSpec) (data Data) {
-	for i := range spec.Mounts {
-		m := &spec.Mounts[i]
-		if dataDir.MatchString(path.Clean(m.Target)) && isInner(m, data.Mount) {
-			data.Mount = m
-		}
-	}
-	chosen := chosenDir(spec)
-	if chosen == "" || data.Mount == nil && !serverImage.MatchString(spec.Image) { // all services of a file may get PGDATA
-		return data
-	}
-	var holder Data
-	for i := range spec.Mounts {
-		m := &spec.Mounts[i]
-		below, within := strings.CutPrefix(chosen+"/", path.Clean(m.Target)+"/")
-		if within && isInner(m, holder.Mount) {
-			holder = Data{m, below}
-		}
-	}
-	return cmp.Or(holder, data)
-}
-
-// isInner reports whether m is mounted deeper than other, which may be nil.
-func isInner(m, other *api.Mount) bool {
-	return other == nil || len(path.Clean(m.Target)) > len(path.Clean(other.Target))
-}
-
-// chosenDir returns the directory that the spec tells its server to use; "" for the image's default.
-func chosenDir(spec *api.TaskSpec) string {
-	if dir := flaggedDir(spec); dir != "" {
-		return dir
-	}
-	for _, variable := range spec.Env {
-		if dir, is := strings.CutPrefix(variable, "PGDATA="); is && path.IsAbs(dir) {
-			return path.Clean(dir)
-		}
-	}
-	return ""
-}
-
-// flaggedDir returns the directory that the command names; "" if there is none.
-func flaggedDir(spec *api.TaskSpec) string {
-	_, command := programOf(spec)
-	if match := dataFlag.FindStringSubmatch(strings.Join(command, " ")); match != nil {
-		return path.Clean(match[1])
-	}
-	return ""
-}
-
-// runsServer reports whether a task of a database's image starts the server, and not a tool or a shell.
-func runsServer(spec *api.TaskSpec) bool {
-	_, command := programOf(spec)
-	if len(command) == 0 || strings.HasPrefix(command[0], "-") {
-		return true
-	}
-	return startsServer.MatchString(strings.Join(command, " "))
-}
-
-// alike reports whether both images are certainly servers. The image of a backup tool may mount a server's
-// directory too, and start without a command.
-func alike(a, b *api.TaskSpec) bool {
-	first, _ := programOf(a)
-	second, _ := programOf(b)
-	if (hasOwnProgram(a) || hasOwnProgram(b)) && !slices.Equal(first, second) {
-		return false
-	}
-	return repository(a.Image) == repository(b.Image) || serverImage.MatchString(a.Image) && serverImage.MatchString(b.Image)
-}
-
-// hasOwnProgram reports whether a task's entrypoint is not known to start a server. It may be a tool, or a wrapper.
-func hasOwnProgram(spec *api.TaskSpec) bool {
-	entrypoint, command := programOf(spec)
-	if len(entrypoint) == 0 || strings.HasSuffix(entrypoint[0], "entrypoint.sh") {
-		return false
-	}
-	return !startsServer.MatchString(strings.Join(slices.Concat(entrypoint, command), " "))
-}
-
-// repository returns an image's name without tag and digest.
-func repository(image string) string {
-	name, _, _ := strings.Cut(image, "@")
-	if colon := strings.LastIndex(name, ":"); colon > strings.LastIndex(name, "/") {
-		return name[:colon]
-	}
-	return name
 }
 
 // NodePath returns the node's path that the mount shows; "" if there is none.
@@ -190,9 +76,12 @@ func (d Data) Of(t *api.Task, on *api.Node) Directory {
 	return dir
 }
 
-// DirectoryOf returns the directory of a task on a node. It returns false if Find does.
+// DirectoryOf returns the directory of a task on a node. It returns false unless the task has a mounted server.
 func DirectoryOf(t *api.Task, on *api.Node) (Directory, bool) {
-	data, isServer := Find(&t.Spec)
+	if len(t.Spec.Mounts) == 0 { // the scheduler asks for each pair of a task and a node
+		return Directory{}, false
+	}
+	data, isServer := Recognize(&t.Spec).Files()
 	if !isServer {
 		return Directory{}, false
 	}
@@ -227,7 +116,7 @@ func (d Directory) HowToAllow() string {
 // Inherited returns the directory that a service's next task takes over from old, if both are servers. Old must
 // then stop first. It returns false if the user allows several writers.
 func Inherited(svc *api.Service, old *api.Task, on *api.Node) (Directory, bool) {
-	data, isServer := Find(&svc.Spec.Task)
+	data, isServer := Recognize(&svc.Spec.Task).Files()
 	if !isServer || AllowsMany(&svc.Spec, data.Mount) {
 		return Directory{}, false
 	}

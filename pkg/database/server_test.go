@@ -7,7 +7,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-func TestFind(t *testing.T) {
+func TestDirectoryOf(t *testing.T) {
 	const pgData = "data:/var/lib/postgresql/data"
 	for name, tt := range map[string]struct {
 		image, mounts, env string

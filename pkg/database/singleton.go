@@ -26,7 +26,7 @@ func (s *State) Movable(spec *api.ServiceSpec) (Directory, bool) {
 
 // Undecided returns the directory of a service with at most one server, if orch may make it a singleton.
 func Undecided(spec *api.ServiceSpec) (Directory, bool) {
-	data, isServer := Serves(spec)
+	data, isServer := RecognizeService(spec).Files()
 	if !isServer || spec.Mode.Global() || spec.Replicas > 1 {
 		return Directory{}, false
 	}

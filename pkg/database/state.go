@@ -77,34 +77,11 @@ func (s *State) SharesPath(path string) bool {
 
 // NodePathOf returns the node's path in which a service's servers keep their files; "" if there is none.
 func NodePathOf(spec *api.ServiceSpec) string {
-	data, isServer := Serves(spec)
+	data, isServer := RecognizeService(spec).Files()
 	if !isServer {
 		return ""
 	}
 	return data.NodePath()
-}
-
-// Serves is Find for a service. A job is no server: it prepares or repairs the files.
-func Serves(spec *api.ServiceSpec) (Data, bool) {
-	if spec.Mode.Job() {
-		return Data{}, false
-	}
-	return Find(&spec.Task)
-}
-
-// StartsServer reports whether a service runs a recognised server, also one that has no mount for its files.
-func StartsServer(spec *api.ServiceSpec) bool {
-	task := &spec.Task
-	if spec.Mode.Job() || informs(task) {
-		return false
-	}
-	return IsServer(spec) || (serverImage.MatchString(task.Image) && runsServer(task) && !hasOwnProgram(task))
-}
-
-// IsServer reports whether Serves finds data.
-func IsServer(spec *api.ServiceSpec) bool {
-	_, is := Serves(spec)
-	return is
 }
 
 // suitable returns the nodes that satisfy a service's constraints. Nodes that are down or drained count, so that an

@@ -134,7 +134,7 @@ func (v *View) noteUseless(f *facts, svc *api.Service) {
 			f.exited = &api.OutcomePart{Why: verdict.Why, Do: verdict.Do}
 		}
 	}
-	mayBeEmptied := svc.Update != nil && database.StartsServer(&svc.Spec)
+	mayBeEmptied := svc.Update != nil && database.RecognizeService(&svc.Spec).Starts()
 	for _, t := range v.Tasks(svc) {
 		if t.SpecVersion != svc.SpecVersion || t.Desired != api.DesiredRun {
 			continue

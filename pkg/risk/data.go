@@ -119,7 +119,7 @@ func (d lostData) isOnlyIn(svc *api.Service, path string) bool {
 	if path == "" || slices.Contains(svc.SharedPaths, path) {
 		return false
 	}
-	data, _ := database.Serves(&svc.Spec)
+	data, _ := database.RecognizeService(&svc.Spec).Files()
 	return !slices.ContainsFunc(d.copies, func(c *volume.Copy) bool { return d.uses(svc, data.Mount, c) })
 }
 

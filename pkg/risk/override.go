@@ -61,11 +61,11 @@ func (v *stackVolume) accepts(kind api.RiskKind) bool {
 
 // server returns the only writer of the volume, or nil, and which database that is. A dump would lack the files of other
 // writers, and those may not flush.
-func (v *stackVolume) server() (*api.Service, database.Product) {
+func (v *stackVolume) server() (*api.Service, database.Protection) {
 	if len(v.writers) != 1 || v.writers[0].Spec.Mode.Job() {
-		return nil, database.Product{}
+		return nil, database.Protection{}
 	}
-	return v.writers[0], database.ProductOn(&v.writers[0].Spec.Task, v.mount.Source)
+	return v.writers[0], database.Recognize(&v.writers[0].Spec.Task).ProtectionOn(v.mount.Source)
 }
 
 // Unmirrored returns the volumes of a stack for which Override needs an offer.

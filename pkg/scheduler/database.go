@@ -19,8 +19,7 @@ func (p *planner) servers() *database.State {
 }
 
 func isServer(spec *api.TaskSpec) bool {
-	_, is := database.Find(spec)
-	return is
+	return len(spec.Mounts) > 0 && database.Recognize(spec).IsMounted()
 }
 
 // avoidServers makes objection refuse the nodes on which another server holds the directory of t. That lasts

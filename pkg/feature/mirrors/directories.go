@@ -39,7 +39,8 @@ func (p *planner) needsSyncedDirectories(volume string) bool {
 		return syncsDirectories(p.snap, volume)
 	}
 	return slices.ContainsFunc(p.users[volume], func(svc *api.Service) bool {
-		return database.IsMySQLOn(&svc.Spec.Task, volume)
+		server := database.Recognize(&svc.Spec.Task)
+		return server.Product == database.MySQL && server.IsOn(volume)
 	})
 }
 

@@ -51,7 +51,7 @@ func checkLinkedPaths(ctx context.Context, m *feature.Manager, req *api.DeployRe
 // allow several writers.
 func boundServers(snap *api.Snapshot, req *api.DeployRequest) (servers []boundServer) {
 	add := func(spec *api.ServiceSpec, before *api.Service) {
-		data, isServer := database.Serves(spec)
+		data, isServer := database.RecognizeService(spec).Files()
 		if !isServer || data.NodePath() == "" || database.AllowsMany(spec, data.Mount) {
 			return
 		}

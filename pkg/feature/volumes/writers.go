@@ -124,6 +124,6 @@ func (w writer) isTwin(other writer) bool {
 
 // isServer reports whether the writer runs a database server on its volume.
 func (w writer) isServer() bool {
-	data, is := database.Serves(&w.Spec)
+	data, is := database.RecognizeService(&w.Spec).Files()
 	return is && data.Mount == w.mount
 }

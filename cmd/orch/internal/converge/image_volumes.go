@@ -50,7 +50,7 @@ func imageVolumeWarnings(list []api.TaskEntry, version api.Index) (warnings []st
 			continue
 		}
 		for _, target := range volumes.Added {
-			if _, isServer := database.Find(&next.Spec); isServer && next.Status.Files.Empty.Has(target) {
+			if database.Recognize(&next.Spec).IsMounted() && next.Status.Files.Empty.Has(target) {
 				continue // a ready server has made its files. Another program may only begin to write later
 			}
 			warnings = append(warnings, fmt.Sprintf("service %s: its image keeps %s in an anonymous volume, which is removed after the service, and does not move with it. "+
