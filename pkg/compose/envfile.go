@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -68,21 +69,22 @@ func (l *listener) to(fn func() error) (unset []string, err error) {
 
 const dollarHint = "write $$ for a dollar sign, or put the value in single quotes"
 
-// cutLine is a line of a file whose value refers to an unset variable, and so lacks a part.
-type cutLine struct {
-	variable string // that the line sets
-	warning  string
+// remark is a warning about a line of a file of variables.
+type remark struct {
+	message, hint string
+	// cutVariable is the variable that the line sets, if its value refers to an unset variable, and so lacks a part.
+	cutVariable string
 }
 
 // readVariables adds the variables of a file to vars; find returns variables from other
-// sources. unset has each line with an unset variable. The file may contain
+// sources. The file may contain
 // passwords, so messages name the line and never quote it.
-func readVariables(file, format string, vars map[string]string, find dotenv.LookupFn) (unset []cutLine, err error) {
+func readVariables(file, format string, vars map[string]string, find dotenv.LookupFn) (remarks []remark, err error) {
 	return readStatements(file, format, vars, find, func(string) {})
 }
 
 // readStatements is readVariables that shows each statement to see.
-func readStatements(file, format string, vars map[string]string, find dotenv.LookupFn, see func(statement string)) (unset []cutLine, err error) {
+func readStatements(file, format string, vars map[string]string, find dotenv.LookupFn, see func(statement string)) (remarks []remark, err error) {
 	content, err := input.ReadFile(file, input.MaxText)
 	if err != nil {
 		return nil, err
@@ -91,35 +93,44 @@ func readStatements(file, format string, vars map[string]string, find dotenv.Loo
 	if format == rawFormat {
 		next = nextLine
 	}
-	line, rest := 1, input.Text(content)
+	// compose-go keeps a CR in a quoted value, and misreads a name without a value at the very end.
+	line, rest := 1, strings.ReplaceAll(input.Text(content), "\r\n", "\n")+"\n"
 	for rest != "" {
 		size := next(rest)
-		see(rest[:size])
+		statement := strings.TrimPrefix(rest[:size], "\ufeff") // as where two files were joined
+		if why := unreadable(statement, format); why != "" {
+			return nil, fmt.Errorf("line %d: %s", line, why)
+		}
+		see(statement)
 		names, err := overheard.to(func() error {
-			return dotenv.ParseWithFormat(strings.NewReader(rest[:size]), file, vars, find, format)
+			return dotenv.ParseWithFormat(strings.NewReader(statement), file, vars, find, format)
 		})
 		if err != nil {
-			return nil, fmt.Errorf("line %d: %s", line, statementProblem(err))
+			return nil, fmt.Errorf("line %d: %s", line, statementProblem(statement, err))
 		}
+		at := fmt.Sprintf("%s: line %d: ", filepath.Base(file), line)
 		if len(names) > 0 {
-			warning := fmt.Sprintf("%s: line %d: a variable in the value is not set and replaced by nothing", filepath.Base(file), line)
-			unset = append(unset, cutLine{variableOf(rest[:size]), warning})
+			remarks = append(remarks, remark{at + "a variable in the value is not set and replaced by nothing", dollarHint, variableOf(statement)})
 		}
-		line += strings.Count(rest[:size], "\n")
+		if f := doubt(statement, format); f.verdict == warned {
+			remarks = append(remarks, remark{message: at + f.message, hint: f.hint})
+		}
+		line += strings.Count(statement, "\n")
 		rest = rest[size:]
 	}
-	return unset, nil
+	return remarks, nil
 }
 
 // statementProblem describes a syntax error without quoting the statement.
-func statementProblem(err error) string {
+func statementProblem(statement string, err error) string {
 	if missing, ok := errors.AsType[*template.MissingRequiredError](err); ok {
 		return "the variable " + missing.Variable + " must be set"
 	}
 	if _, ok := errors.AsType[*template.InvalidTemplateError](err); ok {
 		return noVariable + "; " + dollarHint
 	}
-	return "write NAME=VALUE, and close every quote"
+	name, _, _ := strings.Cut(statement, "=")
+	return cmp.Or(pastedHint(name), "write NAME=VALUE, and close every quote")
 }
 
 func nextLine(text string) int {
@@ -161,7 +172,7 @@ func (s *scan) envFiles(at, name string, service *types.ServiceConfig, env types
 	}
 	for i, file := range service.EnvFiles {
 		at := fmt.Sprintf("%s.env_file[%d]", at, i)
-		unset, err := readStatements(file.Path, file.Format, vars, find, func(statement string) {
+		remarks, err := readStatements(file.Path, file.Format, vars, find, func(statement string) {
 			s.traceEnvStatement(name, statement, file.Format, findInFiles)
 		})
 		if errors.Is(err, fs.ErrNotExist) && !bool(file.Required) {
@@ -169,19 +180,19 @@ func (s *scan) envFiles(at, name string, service *types.ServiceConfig, env types
 		} else if err != nil {
 			s.failAt(at, cannotRead(file.Path, s.dir, err), "")
 		}
-		s.warnUnset(at, unset)
-		s.traceCutLines(name, unset)
+		s.warnLines(at, remarks)
+		s.traceCutLines(name, remarks)
 	}
 	service.Environment = vars.ToMappingWithEquals().OverrideBy(own)
 	service.EnvFiles = nil
 }
 
-// warnUnset warns about lines of the file that the path at names. Services that use the file share
+// warnLines warns about lines of the file that the path at names. Services that use the file share
 // the warning.
-func (s *scan) warnUnset(at string, lines []cutLine) {
+func (s *scan) warnLines(at string, lines []remark) {
 	for _, line := range lines {
-		p := s.problemAt(at, line.warning, dollarHint)
-		p.cause = line.warning
+		p := s.problemAt(at, line.message, line.hint)
+		p.cause = line.message
 		s.warnings = append(s.warnings, p)
 	}
 }
@@ -191,11 +202,11 @@ func (s *scan) labelFiles(at string, service *types.ServiceConfig) {
 	labels := types.Labels{}
 	for i, file := range service.LabelFiles {
 		at := fmt.Sprintf("%s.label_file[%d]", at, i)
-		unset, err := readVariables(file, "", labels, func(string) (string, bool) { return "", false })
+		remarks, err := readVariables(file, "", labels, func(string) (string, bool) { return "", false })
 		if err != nil {
 			s.failAt(at, cannotRead(file, s.dir, err), "")
 		}
-		s.warnUnset(at, unset)
+		s.warnLines(at, remarks)
 	}
 	if len(labels) > 0 {
 		maps.Copy(labels, service.Labels)

@@ -95,12 +95,12 @@ func (s *scan) includedEnv(item *yaml.Node, at, dir string) map[string]string {
 	if given == nil {
 		files = dotEnv(dir)
 	}
-	env, unset, err := Environment(s.env, files)
+	env, warnings, err := Environment(s.env, files)
 	if err != nil {
 		s.fail(item, at, err.Error(), "")
 		return s.env
 	}
-	for _, what := range unset {
+	for _, what := range warnings {
 		s.warn(item, at, what.Message, what.Hint)
 	}
 	return env
@@ -252,8 +252,8 @@ func isFile(name string) bool {
 }
 
 // Environment adds the variables of files with NAME=VALUE lines to env, whose own values
-// take precedence. unset has a warning for each line that refers to an unset variable.
-func Environment(env map[string]string, files []string) (completed map[string]string, unset []Problem, err error) {
+// take precedence. The warnings name lines that refer to an unset variable, or may be misread.
+func Environment(env map[string]string, files []string) (completed map[string]string, warnings []Problem, err error) {
 	completed = map[string]string{}
 	for _, file := range files {
 		more, err := readVariables(file, "", completed, dotenv.LookupFn(lookup(env)))
@@ -261,15 +261,15 @@ func Environment(env map[string]string, files []string) (completed map[string]st
 			return nil, nil, errors.New(cannotRead(file, "", err))
 		}
 		for _, line := range more {
-			problem := Problem{Message: line.warning, Hint: dollarHint}
-			if _, isOverridden := env[line.variable]; !isOverridden {
-				problem.cutVariable = line.variable
+			problem := Problem{Message: line.message, Hint: line.hint}
+			if _, isOverridden := env[line.cutVariable]; !isOverridden {
+				problem.cutVariable = line.cutVariable
 			}
-			unset = append(unset, problem)
+			warnings = append(warnings, problem)
 		}
 	}
 	maps.Copy(completed, env)
-	return completed, unset, nil
+	return completed, warnings, nil
 }
 
 // ProjectEnvironment adds the variables of the given files to env. Without files it uses

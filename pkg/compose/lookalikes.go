@@ -77,6 +77,8 @@ func pastedLine(src Source, line int) (p Problem, ok bool) {
 	return Problem{}, false
 }
 
+const notMeant = "this may not be the value that was meant"
+
 // pasted warns about a value with characters that were probably copied with it, and not meant.
 func (s *scan) pasted(n *yaml.Node, at, pattern string) {
 	found := unseen.FindString(n.Value)
@@ -87,6 +89,6 @@ func (s *scan) pasted(n *yaml.Node, at, pattern string) {
 		found = cmp.Or(found, longDash.FindString(n.Value))
 	}
 	if found != "" {
-		s.warn(n, at, "this may not be the value that was meant", pastedHint(found))
+		s.warn(n, at, notMeant, pastedHint(found))
 	}
 }

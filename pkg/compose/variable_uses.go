@@ -179,11 +179,11 @@ func variableOf(statement string) string {
 }
 
 // traceCutLines records the passwords in a service's env_file that lack a part, unless their variable is known already.
-func (s *scan) traceCutLines(service string, lines []cutLine) {
+func (s *scan) traceCutLines(service string, lines []remark) {
 	for _, line := range lines {
-		use := api.VariableUse{Owner: service, Setting: passwords.VariablePrefix + line.variable, Variable: line.variable, Unset: true}
+		use := api.VariableUse{Owner: service, Setting: passwords.VariablePrefix + line.cutVariable, Variable: line.cutVariable, Unset: true}
 		isKnown := func(other api.VariableUse) bool { return other.Owner == use.Owner && other.Setting == use.Setting }
-		if passwords.IsName(line.variable) && !slices.ContainsFunc(s.uses, isKnown) {
+		if passwords.IsName(line.cutVariable) && !slices.ContainsFunc(s.uses, isKnown) {
 			s.addUse(use)
 		}
 	}

@@ -3,14 +3,13 @@
 package input
 
 import (
-	"bytes"
-	"encoding/binary"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
-	"strings"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
 // MaxText is the size limit for text files, in bytes. Requests to managers have the same limit.
@@ -52,13 +51,6 @@ func Read(r io.Reader, name string, limit int) ([]byte, error) {
 // Text converts the content of a text file to UTF-8 without a byte order mark. Editors on Windows write that
 // mark, and the > of PowerShell 5 writes UTF-16.
 func Text(data []byte) string {
-	rest, wide := bytes.CutPrefix(data, []byte("\xff\xfe"))
-	if !wide {
-		return strings.TrimPrefix(string(data), "\ufeff")
-	}
-	units := make([]uint16, len(rest)/2)
-	for i := range units {
-		units[i] = binary.LittleEndian.Uint16(rest[2*i:])
-	}
-	return string(utf16.Decode(units))
+	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), data) // neither decoder fails
+	return string(text)
 }

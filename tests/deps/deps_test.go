@@ -43,7 +43,7 @@ var rules = map[string]rule{
 	"pkg/wait":       {},
 	"pkg/atomicfile": {},
 	// Reads files for packages that get their names from users.
-	"pkg/input": {},
+	"pkg/input": {outside: []string{"golang.org/x/text"}},
 	// Starts programs for the adapters that run heavy ones.
 	"pkg/priority": {},
 	// Starts the processes that outlive the daemon.
