@@ -108,6 +108,7 @@ func (c *cluster) load(text string, options compose.Options) change.Deploy {
 		c.t.Fatalf("%v\n%s", err, text)
 	}
 	req := &api.DeployRequest{Stack: project.Stack, Services: project.Services, Files: project.Files, Disabled: project.Disabled, Variables: project.Variables}
+	req.Relabel = project.Relabel
 	for _, n := range project.Networks {
 		req.Networks = append(req.Networks, api.NetworkSpec(n))
 	}

@@ -58,6 +58,7 @@ func (d Deploy) apply(p *Plan) error {
 			return err
 		}
 		p.Outcomes = append(p.Outcomes, outcome)
+		d.warnUnlabelled(p, &spec)
 		if old == nil || !reflect.DeepEqual(outcome.Service, old) {
 			changes = append(changes, api.Change{Service: outcome.Service})
 		}

@@ -165,7 +165,6 @@ func (c *converter) buildSecrets(at string, refs []types.ServiceSecretConfig) (l
 		if value, set := c.env[file.Environment]; set && file.Environment != "" {
 			secret.Value = &value
 		}
-		c.buildsUse[ref.Source] = true
 		list = append(list, secret)
 	}
 	return list

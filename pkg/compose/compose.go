@@ -2,7 +2,7 @@
 // bytes in, specs out.
 //
 // Every key of a compose file is honoured, warned about, or refused with file, line and
-// column. No key is silently ignored. keys.go has the table.
+// column. Only a key that leaves the user nothing to do is silently ignored. keys.go has the table.
 package compose
 
 import (
@@ -66,6 +66,8 @@ type Project struct {
 	Pull map[string]api.Pull
 	// CreatePaths lists the sources of bind mounts that may be created. It is not sorted.
 	CreatePaths []string
+	// Relabel lists the sources of bind mounts with the option z or Z. It is not sorted.
+	Relabel []string
 	// Disabled lists the services, by full name, whose profiles are not enabled.
 	Disabled []string
 	// Unscaled lists the services, by full name, for which the files name no number of replicas.
@@ -110,7 +112,7 @@ var stackName = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,62}$`)
 // Load converts the compose files of a stack; later files override earlier ones. If stack
 // is empty, the name comes from COMPOSE_PROJECT_NAME, the files, or WorkingDir, in this
 // order. If the files cannot be deployed, the error is a *Problems with everything that is
-// wrong.
+// wrong. An error of Options.Deployed is returned as it is.
 func Load(ctx context.Context, stack string, sources []Source, opts Options) (*Project, error) {
 	given := nameOf(sources, opts.Env)
 	unused := stack != "" && given != "" && given != stack
@@ -152,11 +154,14 @@ func Load(ctx context.Context, stack string, sources []Source, opts Options) (*P
 		files.warnAt("name", "ignored, because the command line names the stack", "")
 	}
 	c.convert()
+	if c.deployedErr != nil {
+		return nil, c.deployedErr
+	}
 	if len(files.problems) > 0 {
 		return nil, files.refusal(files.problems)
 	}
 	files.warnSecondStack(model, usual, opts.Deployed)
-	c.project.Warnings = newProblems(files.mergedWarnings()).List
+	c.project.Warnings = newProblems(c.withoutUndeployed(files.mergedWarnings())).List
 	return c.project, nil
 }
 

@@ -320,7 +320,7 @@ func TestProfiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(got.Services) != 1 || !strings.Contains(messages(got.Warnings), "its profile tools is not enabled") {
+	if len(got.Services) != 1 || len(got.Disabled) != 1 || len(got.Warnings) != 0 {
 		t.Errorf("without the profile: %d services, warnings %q", len(got.Services), messages(got.Warnings))
 	}
 	got, err = load(t, map[string]string{"COMPOSE_PROFILES": "other, tools"}, file)

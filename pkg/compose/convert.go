@@ -6,7 +6,6 @@ import (
 	"path"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/compose-spec/compose-go/v2/types"
@@ -26,8 +25,7 @@ type converter struct {
 	project  *Project
 	declared filesByKey
 
-	builds    map[string]bool // services whose images are in project.Builds
-	buildsUse map[string]bool // secrets that builds use, by their key
+	builds map[string]bool // services whose images are in project.Builds
 
 	awaited        map[string]bool   // services that others wait for to complete
 	awaitedHealthy map[string]bool   // services that others wait for to be healthy
@@ -40,12 +38,13 @@ type converter struct {
 	hasCluster  bool                          // Options.Deployed is set
 	askDeployed func() ([]api.Service, error) // Options.Deployed, until it has answered
 	deployed    []api.Service
+	deployedErr error // Load returns it
 }
 
 func newConverter(stack string, model *types.Project, files *scan) *converter {
 	return &converter{
 		scan: files, stack: stack, model: model, project: &Project{Stack: stack}, declared: declaredFiles(model),
-		builds: map[string]bool{}, buildsUse: map[string]bool{}, routeAt: map[string][]string{},
+		builds: map[string]bool{}, routeAt: map[string][]string{},
 	}
 }
 
@@ -54,10 +53,10 @@ func (c *converter) convert() {
 		c.failAt("services", noServices, "")
 	}
 	for _, name := range api.SortedKeys(c.model.DisabledServices) {
-		profiles := c.model.DisabledServices[name].Profiles
 		c.project.Disabled = append(c.project.Disabled, c.stack+"_"+name)
-		c.warnAt("services."+name, "not deployed, because its profile "+strings.Join(profiles, ", ")+" is not enabled",
-			"enable it with --profile or COMPOSE_PROFILES")
+	}
+	if len(c.model.Services) == 0 && len(c.model.DisabledServices) > 0 {
+		c.warnAt("services", "no service is deployed, because each has a profile that is not enabled", "enable one with --profile or COMPOSE_PROFILES")
 	}
 	if c.model.Networks == nil {
 		c.model.Networks = types.Networks{}
@@ -66,6 +65,7 @@ func (c *converter) convert() {
 	c.namedNetworks()
 	c.bridgeNetwork()
 	c.defaultNetwork()
+	c.warnBridged()
 	c.relations()
 	c.checkSocketChoice("x-orch", c.model.Extensions)
 	for _, name := range api.SortedKeys(c.model.Services) {
@@ -117,6 +117,28 @@ func (c *converter) defaultNetwork() {
 		if _, there := c.model.Networks["default"]; !there {
 			c.model.Networks["default"] = types.NetworkConfig{Name: c.stack + "_default"}
 		}
+	}
+}
+
+// warnBridged warns about services with network_mode: bridge that share the default network with other services. With
+// docker compose, the two kinds cannot reach each other.
+func (c *converter) warnBridged() {
+	var bridged []string
+	isShared := false
+	for _, name := range api.SortedKeys(c.model.Services) {
+		s := c.model.Services[name]
+		if isBridge(s.NetworkMode) {
+			bridged = append(bridged, name)
+		} else if _, isOnDefault := s.Networks["default"]; isOnDefault {
+			isShared = true
+		}
+	}
+	if !isShared {
+		return
+	}
+	for _, name := range bridged {
+		c.warnAt("services."+name+".network_mode", "the service joins the stack's default network instead, and reaches the other services there",
+			"omit network_mode, or give the service a network of its own")
 	}
 }
 
@@ -314,8 +336,8 @@ func (c *converter) mounts(at string, in types.ServiceConfig) []api.Mount {
 			m.Source = c.bindSource(at, in.Name, v)
 			if v.Bind != nil {
 				m.Propagation = v.Bind.Propagation
-				if v.Bind.SELinux != "" && !c.given(at+".bind.selinux") { // the short form
-					c.warnAt(at, "the option "+v.Bind.SELinux+" is not supported yet", "label the path on the nodes yourself")
+				if v.Bind.SELinux != "" {
+					c.project.Relabel = append(c.project.Relabel, v.Source)
 				}
 			}
 		case api.MountTmpfs:
@@ -368,9 +390,7 @@ func endpointMode(mode string) api.EndpointMode {
 	return api.EndpointMode(mode)
 }
 
-const unused = "not created, because no service uses it"
-
-// networks adds the networks that services use, and warns about unused ones.
+// networks adds the networks that services use.
 func (c *converter) networks() {
 	used := map[string]bool{}
 	for _, s := range c.project.Services {
@@ -382,7 +402,6 @@ func (c *converter) networks() {
 	for _, key := range api.SortedKeys(c.model.Networks) {
 		n := c.model.Networks[key]
 		if !used[n.Name] {
-			c.warnAt("networks."+key, unused, "")
 			continue
 		}
 		c.networkOptions("networks."+key, n)
@@ -411,7 +430,6 @@ func (c *converter) volumes() {
 		c.checkWriters("volumes."+key+".x-orch", v)
 		caches[v.Name] = c.isCache("volumes."+key+".x-orch", v)
 		if !used[v.Name] {
-			c.warnAt("volumes."+key, unused, "")
 			continue
 		}
 		byName[v.Name] = VolumeSpec{Name: v.Name, External: bool(v.External) || byName[v.Name].External}

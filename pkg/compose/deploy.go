@@ -88,11 +88,11 @@ func (c *converter) restart(at, short string, in *types.RestartPolicy) api.Resta
 		c.shortRestart(at+".restart", short, &out)
 		return out
 	}
-	if short != "" {
+	condition, known := restartCondition(in.Condition)
+	if other, _ := restartCondition(short); short != "" && other != condition {
 		c.warnAt(at+".restart", "ignored, because deploy.restart_policy is set", "remove one of them")
 	}
 	at += ".deploy.restart_policy"
-	condition, known := restartCondition(in.Condition)
 	if !known {
 		c.failAt(at+".condition", fmt.Sprintf("%q is not a restart condition", in.Condition), "use any, on-failure or none")
 	}

@@ -61,7 +61,7 @@ services:
 		}
 	}
 	const warnings = `compose.yaml:5:30: services.image.command: an empty command means the image's command; set entrypoint too to run without one
-compose.yaml:7:37: services.bridged.network_mode: the service joins the stack's default network instead; omit network_mode
+compose.yaml:7:37: services.bridged.network_mode: the service joins the stack's default network instead, and reaches the other services there; omit network_mode, or give the service a network of its own
 compose.yaml:9:36: services.probed.healthcheck.test: only the first string after CMD-SHELL is run; write the command line as one string, or use CMD
 compose.yaml:14:69: services.later.depends_on.loop: "loop" restarts after every exit and never completes; set services.loop.deploy.restart_policy.condition to "on-failure"`
 	if diff := cmp.Diff(warnings, messages(got.Warnings)); diff != "" {

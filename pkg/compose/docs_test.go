@@ -132,6 +132,7 @@ func TestDocs(t *testing.T) {
 	b.WriteString(docsHead)
 	writeSupported(&b)
 	writeNotes(&b, differs, "Supported, with a difference")
+	writeNotes(&b, needless, "Ignored\n\nThese keys and the keys below them leave you nothing to do, so they get no warning.")
 	writeNotes(&b, warned, "Ignored with a warning\n\nThe service works without these keys and the keys below them.")
 	writeNotes(&b, refused, "Refused\n\nNothing is deployed, because the service would not work or would be less safe without these keys.")
 	b.WriteString(limitsHead)

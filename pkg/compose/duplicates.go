@@ -77,10 +77,11 @@ func (id identity) of(s *scan, item *yaml.Node) string {
 }
 
 // twice warns about items of the list n that a later item replaces. Between files that is
-// what overriding means, and equal items mean the same.
+// what overriding means, and equal items mean the same. Files often set a variable again on purpose, and the last
+// value counts as with docker compose.
 func (s *scan) twice(n *yaml.Node, at, pattern string) {
 	id, ok := identities[pattern]
-	if !ok {
+	if !ok || pattern == "services.*.environment" {
 		return
 	}
 	last := map[string]*yaml.Node{}

@@ -173,9 +173,6 @@ func (c *converter) files() {
 		for _, key := range api.SortedKeys(declared) {
 			f, at := declared[key], fmt.Sprintf("%ss.%s", class, key)
 			if !used[f.Name] {
-				if class != api.ClassSecret || !c.buildsUse[key] {
-					c.warnAt(at, unused, "")
-				}
 				continue
 			}
 			spec := api.FileSpec{Class: class, Name: f.Name, Labels: plain(f.Labels), External: bool(f.External)}

@@ -65,7 +65,7 @@ configs:
 	if diff := cmp.Diff(wantFiles, got.Files); diff != "" {
 		t.Errorf("what the stack declares (-want +got):\n%s", diff)
 	}
-	if got := messages(got.Warnings); got != "compose.yaml:16:3: secrets.idle: not created, because no service uses it" {
+	if got := messages(got.Warnings); got != "" {
 		t.Errorf("warnings: %s", got)
 	}
 	if text := fmt.Sprintf("%v %+v %s", got.Files, got.Files[2], got.Files[2]); strings.Contains(text, "geheim") {

@@ -13,6 +13,8 @@ const (
 	honoured verdict = iota
 	// differs: honoured, with a difference that the docs describe.
 	differs
+	// needless: ignored without a warning, because the user has nothing to do.
+	needless
 	// warned: ignored with a warning. The service works without it.
 	warned
 	// refused: an error. The service would not work, or would be less safe, without it.
@@ -20,7 +22,7 @@ const (
 )
 
 // rule is one row of the table. In a path, * stands for any key and [] for list items. Keys
-// below a warned or refused key need no rows. If the treatment depends on the value, the
+// below an ignored or refused key need no rows. If the treatment depends on the value, the
 // key is honoured here, and values.go checks the value.
 type rule struct {
 	path    string
@@ -54,7 +56,7 @@ func honouredBelow(one, other string, keys ...string) (rows []rule) {
 
 var topLevelRules = []rule{
 	{"name", differs, "the stack's name, unless the command line or COMPOSE_PROJECT_NAME has one"},
-	{"version", warned, "obsolete; remove it"},
+	{"version", needless, "obsolete"},
 	{"include.[].env_file", honoured, ""},
 	{"include.[].path", honoured, ""},
 	{"include.[].project_directory", honoured, ""},
@@ -64,7 +66,7 @@ var topLevelRules = []rule{
 var serviceRules = []rule{
 	{"services.*.annotations", differs, "needs Docker 24 on the nodes; older engines ignore annotations"},
 	{"services.*.annotations.*", honoured, ""},
-	{"services.*.attach", warned, "orch deploy attaches to no container; use orch service logs"},
+	{"services.*.attach", needless, "orch deploy attaches to no container; use orch service logs"},
 	{"services.*.blkio_config", warned, notYet + "; disk I/O is not limited"},
 	{"services.*.cap_add", honoured, ""},
 	{"services.*.cap_drop", honoured, ""},
@@ -85,7 +87,7 @@ var serviceRules = []rule{
 	{"services.*.depends_on.*.condition", differs, "a service that others wait for to complete runs once, also if it fails, unless it has a restart policy"},
 	{"services.*.depends_on.*.required", honoured, ""},
 	{"services.*.depends_on.*.restart", warned, notYet + "; a restart of a dependency does not restart the service"},
-	{"services.*.develop", warned, "only for development on one machine"},
+	{"services.*.develop", needless, "only for development on one machine"},
 	{"services.*.device_cgroup_rules", honoured, ""},
 	{"services.*.devices.[].permissions", honoured, ""},
 	{"services.*.devices.[].source", honoured, ""},
@@ -95,6 +97,7 @@ var serviceRules = []rule{
 	{"services.*.dns_search", honoured, ""},
 	{"services.*.domainname", honoured, ""},
 	{"services.*.entrypoint", honoured, ""},
+	{"services.*.env_file", differs, "UTF-16 with a byte order mark is read too, and CRLF counts as LF. A file with other encodings or with CR alone as its line end is refused, also as .env"},
 	{"services.*.env_file.[].format", honoured, ""},
 	{"services.*.env_file.[].path", honoured, ""},
 	{"services.*.env_file.[].required", honoured, ""},
@@ -132,23 +135,23 @@ var serviceRules = []rule{
 	{"services.*.network_mode", differs, "host (the node's network), none, service:NAME, or the name of a network; bridge means the stack's default network; with the first three, updates are stop-first; see [networking](networking.md#the-nodes-network)"},
 	{"services.*.networks.*.aliases", honoured, ""},
 	{"services.*.networks.*.driver_opts", warned, "a task has one interface for all its networks"},
-	{"services.*.networks.*.gw_priority", warned, "a task has one interface for all its networks"},
+	{"services.*.networks.*.gw_priority", needless, "a task has one interface for all its networks"},
 	{"services.*.networks.*.interface_name", warned, "a task has one interface for all its networks, eth0"},
 	{"services.*.networks.*.ipv4_address", warned, "addresses come from the cluster's pool; use the name of the service"},
 	{"services.*.networks.*.ipv6_address", warned, "addresses come from the cluster's pool; use the name of the service"},
 	{"services.*.networks.*.link_local_ips", warned, "a task has one address"},
 	{"services.*.networks.*.mac_address", warned, "a task's hardware address follows from its IP address"},
-	{"services.*.networks.*.priority", warned, "a task has one interface for all its networks"},
+	{"services.*.networks.*.priority", needless, "a task has one interface for all its networks"},
 	{"services.*.networks.*.use_service_name_alias", warned, "the name of a service resolves on all its networks"},
 	{"services.*.oom_kill_disable", warned, "cgroup v2 cannot disable the OOM killer; raise the memory limit"},
 	{"services.*.oom_score_adj", honoured, ""},
 	{"services.*.pid", differs, "host; the namespace of another container is refused"},
 	{"services.*.pids_limit", honoured, ""},
 	{"services.*.platform", differs, "tasks run on nodes of this platform; a variant such as v8 is ignored"},
-	{"services.*.ports.[].app_protocol", warned, "orch forwards packets without parsing protocols"},
+	{"services.*.ports.[].app_protocol", needless, "orch forwards packets without parsing protocols"},
 	{"services.*.ports.[].host_ip", differs, "the port answers only at this address, unlike in Docker Swarm, and only while a node has the address; 127.0.0.1 means localhost on every node"},
 	{"services.*.ports.[].mode", differs, "an automatically chosen host port is the same on all nodes; tasks of the service on one node share it"},
-	{"services.*.ports.[].name", warned, "the name of a port is not used"},
+	{"services.*.ports.[].name", needless, "the name of a port is not used"},
 	{"services.*.ports.[].protocol", honoured, ""},
 	{"services.*.ports.[].published", differs, "refused if a process on a node listens on the port, except on 127.0.0.1: the service would get that process's clients"},
 	{"services.*.ports.[].target", honoured, ""},
@@ -179,8 +182,8 @@ var serviceRules = []rule{
 	{"services.*.volumes.[].bind.create_host_path", differs, "a missing directory is created only for services that are bound to one node, and not if the path looks like a file"},
 	{"services.*.volumes.[].bind.propagation", honoured, ""},
 	{"services.*.volumes.[].bind.recursive", warned, notYet + "; the engine's default applies"},
-	{"services.*.volumes.[].bind.selinux", warned, notYet},
-	{"services.*.volumes.[].consistency", warned, "has no effect on Linux"},
+	{"services.*.volumes.[].bind.selinux", differs, "orch labels no path; a deploy warns if a node with [SELinux](hosts.md#selinux) suits the service"},
+	{"services.*.volumes.[].consistency", needless, "has no effect on Linux"},
 	{"services.*.volumes.[].image", refused, "image mounts are not supported yet"},
 	{"services.*.volumes.[].read_only", honoured, ""},
 	{"services.*.volumes.[].source", honoured, ""},
@@ -232,8 +235,8 @@ var deployRules = []rule{
 }
 
 var networkRules = []rule{
-	{"networks.*.attachable", warned, "only tasks can join a network"},
-	{"networks.*.driver", honoured, ""},
+	{"networks.*.attachable", needless, "only tasks can join a network"},
+	{"networks.*.driver", differs, "overlay or bridge; with both, the network spans all nodes"},
 	{"networks.*.driver_opts.*", differs, "`com.docker.network.bridge.host_binding_ipv4` is the default host_ip of the ports of the network's services. " +
 		"Options that [restrict traffic](network-rules.md#keys-that-orch-cannot-enforce) are refused, and all others are ignored with a warning"},
 	{"networks.*.driver_opts.encrypted", differs, "[encrypts with WireGuard](../guides/encryption.md); needs WireGuard on all nodes that run the network's tasks or forward to them"},
@@ -243,7 +246,7 @@ var networkRules = []rule{
 	{"networks.*.external.name", honoured, ""},
 	{"networks.*.internal", honoured, ""},
 	{"networks.*.ipam", warned, "addresses come from the cluster's pool (orch init --pool)"},
-	{"networks.*.labels", warned, "networks have no labels"},
+	{"networks.*.labels", needless, "networks have no labels"},
 	{"networks.*.name", honoured, ""},
 }
 

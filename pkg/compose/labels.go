@@ -110,11 +110,8 @@ func (c *converter) otherStacks(ours []proxylabels.Service) (services []proxylab
 // deployedServices asks Options.Deployed, once.
 func (c *converter) deployedServices() []api.Service {
 	if ask := c.askDeployed; ask != nil {
-		var err error
 		c.askDeployed = nil
-		if c.deployed, err = ask(); err != nil {
-			c.failAt("services", "cannot read the deployed services: "+err.Error(), "")
-		}
+		c.deployed, c.deployedErr = ask()
 	}
 	return c.deployed
 }

@@ -42,6 +42,8 @@ func (c *converter) mirrors() {
 			}
 			if slices.ContainsFunc(c.project.Volumes, func(used VolumeSpec) bool { return used.Name == v.Name }) {
 				byName[v.Name] = spec
+			} else if len(c.model.DisabledServices) == 0 {
+				c.warnAt(at, "nothing is mirrored, because no service mounts the volume", "")
 			}
 		}
 	}

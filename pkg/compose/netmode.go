@@ -11,14 +11,14 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// checkNetworkMode checks a network_mode. Bridge and default are the engine's default network.
+// isBridge reports whether a network_mode means the engine's default network.
+func isBridge(value string) bool { return value == "bridge" || value == "default" }
+
 func checkNetworkMode(value string) finding {
 	switch {
 	case value == "" || value == string(api.NetworkHost) || value == string(api.NetworkNone),
-		strings.HasPrefix(value, types.ServicePrefix), isNetworkName(value):
+		strings.HasPrefix(value, types.ServicePrefix), isNetworkName(value), isBridge(value):
 		return finding{}
-	case value == "bridge" || value == "default":
-		return finding{warned, "the service joins the stack's default network instead", "omit network_mode"}
 	case strings.HasPrefix(value, types.ContainerPrefix):
 		return refuse("a container belongs to one node and gets another name with each start", "name a service of this file: service:NAME")
 	}

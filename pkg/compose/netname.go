@@ -14,7 +14,7 @@ var networkName = regexp.MustCompile(`^[a-zA-Z0-9][\w.-]*$`)
 
 // isNetworkName reports whether a network_mode names a network instead of a mode.
 func isNetworkName(mode string) bool {
-	return networkName.MatchString(mode) && networkMode(mode) == "" && mode != "bridge" && mode != "default"
+	return networkName.MatchString(mode) && networkMode(mode) == "" && !isBridge(mode)
 }
 
 // namedNetworks puts services whose network_mode is the name of a network on this network: one of the

@@ -23,13 +23,13 @@ func warnedAt(project *compose.Project) string {
 
 // Warnings are about the merged file: a value that a later file replaces gets none.
 func TestWarningsOfMergedFiles(t *testing.T) {
-	const bridge = "services: {web: {image: i, networks: [app]}}\nnetworks: {app: {driver: bridge}}"
+	const odd = "services: {web: {image: i, networks: [app], hostname: '{{.Odd}}'}}\nnetworks: {app: {enable_ipv4: false}}"
 	for _, tt := range []struct{ first, second, want string }{
-		{bridge, "networks: {app: {driver: overlay}}", ""},
-		{bridge, "networks: {app: {driver: !reset null}}", ""},
-		{bridge, "networks: {app: !override {internal: true}}", ""},
-		{bridge, "networks: {app: {internal: true}}", "compose.yaml networks.app.driver"},
-		{bridge, "networks: {app: {driver: bridge}}", "override.yaml networks.app.driver"},
+		{odd, webWith("hostname: web"), "compose.yaml networks.app.enable_ipv4"},
+		{odd, webWith("hostname: !reset null"), "compose.yaml networks.app.enable_ipv4"},
+		{odd, "networks: {app: !override {internal: true}}", "compose.yaml services.web.hostname"},
+		{odd, "networks: {app: {internal: true}}", "compose.yaml services.web.hostname, compose.yaml networks.app.enable_ipv4"},
+		{odd, "networks: {app: {enable_ipv4: false}}", "compose.yaml services.web.hostname, override.yaml networks.app.enable_ipv4"},
 		{webWith("image: i, environment: {V: 1.10}"), webWith("environment: [V=2]"), ""},
 		{webWith("image: i, environment: [A=$UNSET]"), webWith("environment: {A: b}"), ""},
 		{webWith("image: i, environment: [A=$UNSET, B=$UNSET]"), webWith("environment: {A: b}"), "compose.yaml services.web.environment[1]"},

@@ -8,6 +8,7 @@ func (p *Project) Request() *api.DeployRequest {
 	req.Vetted = !p.Unvetted
 	req.Disabled, req.Mirrors = p.Disabled, p.Mirrors
 	req.Variables = p.Variables
+	req.Relabel = p.Relabel
 	for _, n := range p.Networks {
 		req.Networks = append(req.Networks, api.NetworkSpec(n))
 	}

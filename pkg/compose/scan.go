@@ -314,6 +314,8 @@ func (s *scan) key(key, value *yaml.Node, path, pattern string) {
 		return // removes the key
 	}
 	switch r := rules[child]; r.verdict {
+	case needless:
+		s.strayRule(key, value, at, pattern)
 	case warned:
 		if !s.strayRule(key, value, at, pattern) {
 			s.warn(key, at, r.say, "")

@@ -68,9 +68,10 @@ func checkChoice(message, hint string, values ...string) func(string) finding {
 }
 
 var (
-	checkEnvFormat    = checkChoice("unknown env file format %q", "use raw, or omit it", dotenv.DotEnv, rawFormat)
-	checkEndpointMode = checkChoice("%q is not an endpoint mode", "use vip or dnsrr", string(api.EndpointVIP), string(api.EndpointDNSRR))
-	checkWriters      = checkChoice("%q is not a number of writers", "use one or many", oneWriter, manyWriters)
+	checkEnvFormat     = checkChoice("unknown env file format %q", "use raw, or omit it", dotenv.DotEnv, rawFormat)
+	checkEndpointMode  = checkChoice("%q is not an endpoint mode", "use vip or dnsrr", string(api.EndpointVIP), string(api.EndpointDNSRR))
+	checkNetworkDriver = checkChoice("unknown network driver %q", "omit driver", "", "overlay", "bridge")
+	checkWriters       = checkChoice("%q is not a number of writers", "use one or many", oneWriter, manyWriters)
 
 	checkMode = checkChoice("%q is not a mode", "use replicated, global, replicated-job or global-job",
 		string(api.ModeReplicated), string(api.ModeGlobal), string(api.ModeReplicatedJob), string(api.ModeGlobalJob))
@@ -218,16 +219,6 @@ func driveLetterHint(m api.Mount) string {
 		return fmt.Sprintf("the volume name %q is read as a Windows drive letter: use a longer name", name)
 	}
 	return ""
-}
-
-func checkNetworkDriver(value string) finding {
-	switch value {
-	case "overlay", "":
-		return finding{}
-	case "bridge":
-		return finding{warned, "the network spans all nodes and is not a bridge", "omit driver"}
-	}
-	return refuse(fmt.Sprintf("unknown network driver %q", value), "omit driver")
 }
 
 // nodeAttributes lists the keys of constraints other than labels.

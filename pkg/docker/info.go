@@ -49,6 +49,7 @@ func (e *Engine) Info(ctx context.Context) (api.NodeInfo, error) {
 		VolumeDrivers: e.drivers(ctx, res.Info.Plugins.Volume, "volumedriver"),
 		LogDrivers:    e.drivers(ctx, res.Info.Plugins.Log, "logdriver"),
 		Generic:       generic(res.Info.GenericResources),
+		SELinux:       *e.selinux.Load(),
 		Unenforced:    unenforcedLimits(&res.Info),
 		MoreVolumes:   len(volumes.Warnings) > 0, // warnings: a volume driver did not answer
 	}

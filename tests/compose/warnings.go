@@ -44,7 +44,9 @@ func (w *warnings) add(name string, o outcome) {
 	}
 }
 
-func isUnsetVariable(p compose.Problem) bool { return strings.Contains(p.Message, "not set and replaced by nothing") }
+func isUnsetVariable(p compose.Problem) bool {
+	return strings.Contains(p.Message, "not set and replaced by nothing")
+}
 
 func (w *warnings) print(out io.Writer, withTexts bool) {
 	if withTexts {

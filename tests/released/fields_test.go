@@ -22,6 +22,7 @@ var rowless = map[string]string{
 
 	"DeployRequest.Services.IgnoreErrors": "0.6.0 accepts `fail_on_errors: false`, and ignores the errors unless FailOnErrors is set",
 
+	"DeployRequest.Relabel":               "a leader that drops it deploys the same services, and only lacks a warning",
 	"DeployRequest.Vetted":                "without it, a restricting key that orch ignores gets a warning, as in 0.6.0",
 	"DeployRequest.Variables.Owner":       variablesReason,
 	"DeployRequest.Variables.Setting":     variablesReason,

@@ -15,7 +15,7 @@ import (
 // harmlessFields has, by type, the fields with which a deployer reaches nothing beyond its stacks. The fields of
 // a struct need verdicts of their own. Every other field needs a case in limitedFields.
 var harmlessFields = map[string]string{
-	"DeployRequest": "Services Prune Resolve Pull Disabled KeepReplicas NoDeps Variables Vetted Strict Atomic Message " +
+	"DeployRequest": "Services Prune Resolve Pull Disabled KeepReplicas Relabel NoDeps Variables Vetted Strict Atomic Message " +
 		"CreatePaths", // only sources of bind mounts are created
 	"VariableUse": "Owner Setting Variable Unset Fallback MissingFile", // compared only with the services of the request
 	"NetworkSpec": "Internal Encrypted External",

@@ -74,3 +74,12 @@ func TestLapseIsRefusedBeforeTheBuild(t *testing.T) {
 		t.Errorf("the plan lacks its lapses:\n%s", stdout)
 	}
 }
+
+func TestDeployNamesSetUpScripts(t *testing.T) {
+	f := cmdtest.NewFakeCluster(t)
+	f.Write(t, "compose.yaml", "services: {db: {image: db, restart: always}, setup: {image: setup}}")
+	const want = "shop_setup has completed when it exits with 0; for a worker that should come back, set `restart: always`\n"
+	if _, stderr, status := orch.Run(t, t.Context(), "deploy", "shop", "-d"); status != 0 || !strings.Contains(stderr, want) || strings.Contains(stderr, "shop_db has") {
+		t.Errorf("exit status %d:\n%s", status, stderr)
+	}
+}

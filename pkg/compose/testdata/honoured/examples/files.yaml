@@ -17,7 +17,7 @@ services:
     tmpfs: /cache
     volumes:
       - {type: volume, source: data, target: /data, read_only: true, volume: {nocopy: true, subpath: part}}
-      - {type: bind, source: /srv, target: /srv, bind: {propagation: rslave, create_host_path: false}}
+      - {type: bind, source: /srv, target: /srv, bind: {propagation: rslave, create_host_path: false, selinux: z}}
       - {type: tmpfs, target: /run, tmpfs: {mode: 0700, size: 1m}}
       - {type: volume, source: outside, target: /outside}
       - {type: volume, source: older, target: /older}
