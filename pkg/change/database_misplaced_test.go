@@ -103,16 +103,16 @@ func TestHomeEndsWhileItsNodeIsLost(t *testing.T) {
 
 // The anonymous volume keeps its old files, but the server no longer uses them.
 func TestHomeEndsWithANewDirectory(t *testing.T) {
-	const home = "/var/lib/postgresql"
+	const pgHome = "/var/lib/postgresql"
 	c := newCluster(t, 2, 1)
-	c.misplace("postgres:17", "data", home, pgData)
-	deploy, err := c.plan(c.file(shop(db("postgres:17", "data:"+home, "environment: [PGDATA="+home+"/pg]"))))
+	c.misplace("postgres:17", "data", pgHome, pgData)
+	deploy, err := c.plan(c.file(shop(db("postgres:17", "data:"+pgHome, "environment: [PGDATA="+pgHome+"/pg]"))))
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.commit(deploy.Changes...)
 	c.settle()
-	c.reportFiles(pgData, api.VolumeFiles{Filled: home + ", " + pgData, PGData: home + "/pg"})
+	c.reportFiles(pgData, api.VolumeFiles{Filled: pgHome + ", " + pgData, PGData: pgHome + "/pg"})
 	if h := home.AnonymousOf(c.snap(), c.snap().ServiceByName("shop_db")); h != nil {
 		t.Errorf("it still waits for %v", h)
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/orch-dev/orch/pkg/api"
 )
 
 func writeAll(t *testing.T, dir string, files map[string]string) {
@@ -21,11 +23,11 @@ func writeAll(t *testing.T, dir string, files map[string]string) {
 	}
 }
 
-// From a laptop, each of its paths gets a warning. No node puts an empty directory in place of its content.
+// From a laptop, a path with content gets a warning. No node puts an empty directory in place of its content.
 func TestBindsFromALaptop(t *testing.T) {
 	base := t.TempDir()
 	dir := filepath.Join(base, "shop")
-	writeAll(t, dir, map[string]string{"html/index": "hello"})
+	writeAll(t, dir, map[string]string{"html/index": "hello", "logs/old/.gitkeep": ""})
 	file := []Source{{"compose.yaml", []byte(`services:
   web:
     image: web
@@ -40,7 +42,7 @@ func TestBindsFromALaptop(t *testing.T) {
 	for remote, want := range map[bool]result{
 		false: {Created: []string{dir + "/html", base + "/data", dir + "/logs", "/srv/shop/"}},
 		true: {
-			Warned:  []string{"services.web.volumes[0]", "services.web.volumes[1]", "services.web.volumes[2]"},
+			Warned:  []string{"services.web.volumes[0]"},
 			Created: []string{base + "/data", dir + "/logs", "/srv/shop/"},
 		},
 	} {
@@ -51,6 +53,46 @@ func TestBindsFromALaptop(t *testing.T) {
 		got := result{Created: project.CreatePaths}
 		for _, w := range project.Warnings {
 			got.Warned = append(got.Warned, w.Path)
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("remote %v (-want +got):\n%s", remote, diff)
+		}
+	}
+}
+
+func TestRelativePathKeepsItsDirectory(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "build-17")
+	writeAll(t, dir, map[string]string{"html/index": "new", "seed/a": "from git"})
+	const before = `services:
+  db: {image: db, volumes: ["./data:/data", "../shared:/shared", "./html:/html:ro", "./seed:/seed", "./old:/renamed", "./moved:/moved"]}
+  worker: {image: worker, volumes: ["./jobs:/jobs"]}`
+	const after = `services:
+  db: {image: db, volumes: ["./data:/data", "../shared:/shared", "./html:/html:ro", "./seed:/seed", "./new:/renamed", "/mnt/moved:/moved"]}
+  backup: {image: backup, volumes: ["./data:/from:ro", "./jobs:/jobs"]}`
+	first, err := Load(t.Context(), "shop", []Source{{"compose.yaml", []byte(before)}}, Options{WorkingDir: "/home/ann/shop"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	deployed := func() (all []api.Service, _ error) {
+		for _, spec := range first.Services {
+			all = append(all, api.Service{Stack: "shop", Spec: spec})
+		}
+		return all, nil
+	}
+	for remote, html := range map[bool]string{true: "/home/ann/shop/html", false: dir + "/html"} {
+		project, err := Load(t.Context(), "shop", []Source{{"compose.yaml", []byte(after)}}, Options{WorkingDir: dir, Deployed: deployed, Remote: remote})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := map[string]string{}
+		for _, spec := range project.Services {
+			for _, m := range spec.Task.Mounts {
+				got[m.Target] = m.Source
+			}
+		}
+		want := map[string]string{
+			"/data": "/home/ann/shop/data", "/from": "/home/ann/shop/data", "/jobs": "/home/ann/shop/jobs", "/shared": "/home/ann/shared",
+			"/seed": "/home/ann/shop/seed", "/renamed": "/home/ann/shop/new", "/moved": "/mnt/moved", "/html": html,
 		}
 		if diff := cmp.Diff(want, got); diff != "" {
 			t.Errorf("remote %v (-want +got):\n%s", remote, diff)

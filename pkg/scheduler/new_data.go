@@ -26,7 +26,7 @@ func (f *fit) nodeForNewData(t *api.Task, nodes []int) int {
 		}
 	}
 	var all api.Resources
-	for _, svc := range f.companions(f.svc) {
+	for _, svc := range f.companions(withSpec(f.svc, t)) {
 		f.addUnplaced(&all, svc)
 		if svc.ID != f.svc.ID {
 			at := f.homeOf(volume.TaskOf(svc, 1, ""))

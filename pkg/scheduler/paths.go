@@ -43,9 +43,13 @@ func asOf(svc *api.Service, t *api.Task) *api.Service {
 	if t.SpecVersion == 0 || t.SpecVersion >= svc.SpecVersion {
 		return svc
 	}
-	earlier := *svc
-	earlier.Spec.Task = t.Spec
-	return &earlier
+	return withSpec(svc, t)
+}
+
+func withSpec(svc *api.Service, t *api.Task) *api.Service {
+	next := *svc
+	next.Spec.Task = t.Spec
+	return &next
 }
 
 // nodesUsing implements home.Placed. It includes the placements of this plan.
