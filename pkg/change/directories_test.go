@@ -303,7 +303,9 @@ func TestUsedDirectoryIsNotCreatedAgain(t *testing.T) {
 }
 
 func TestWaysOutOfASharedDirectory(t *testing.T) {
-	deploy := func(d *disks, a, b string) { d.do(d.stack(mounting("a", "./d:/data", a), mounting("b", "./d:/data:ro", b))) }
+	deploy := func(d *disks, a, b string) {
+		d.do(d.stack(mounting("a", "./d:/data", a), mounting("b", "./d:/data:ro", b)))
+	}
 	const anywhere = "deploy: {replicas: 1}"
 	t.Run("as the removal advises", func(t *testing.T) {
 		d := newDisks(t)

@@ -22,14 +22,14 @@ import (
 	"github.com/orch-dev/orch/pkg/network"
 )
 
-// cluster is the state of three managers, with the real planners. No node runs, so none answers a survey: there is no
+// cluster is the state of up to three managers, with the real planners. No node runs, so none answers a survey: there is no
 // firewall, and no external volume is looked for.
 type cluster struct {
 	in change.Input
 }
 
 // newCluster returns a cluster whose nodes have the addresses after subnet's own.
-func newCluster(subnet netip.Addr) *cluster {
+func newCluster(subnet netip.Addr, nodes int) *cluster {
 	features := feature.List{ // those of pkg/node/features.go that judge a deploy, in their order
 		volumes.New(volumes.Config{}), mirrors.New(nil), backups.New(backups.Config{}), frontdoor.New(frontdoor.Config{}),
 		netrules.New(netrules.Config{}), jobs.New(), judge.New(judge.Config{}), addresshooks.New(addresshooks.Config{}), releases.New(),
@@ -45,7 +45,7 @@ func newCluster(subnet netip.Addr) *cluster {
 	}}
 	c.commit(api.Change{Cluster: &api.Cluster{ID: "cluster", Pool: api.DefaultPool}})
 	addr := subnet
-	for _, name := range []string{"n1", "n2", "n3"} {
+	for _, name := range []string{"n1", "n2", "n3"}[:nodes] {
 		addr = addr.Next()
 		c.commit(api.Change{Node: &api.Node{
 			ID: api.NodeID(name), Hostname: name, Addr: addr, Role: api.RoleManager, State: api.NodeReady, Availability: api.AvailabilityActive,

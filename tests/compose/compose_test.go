@@ -103,6 +103,7 @@ func TestRun(t *testing.T) {
    1 questions: public@public
 1 files get a question at their first deploy; the planner refuses 0
 2 of 2 parsed files get no warning, apart from unset variables (100.0 %)
+2 of the 2 files that plan on one node plan unchanged on three (100.0 %)
 `
 	if diff := cmp.Diff(report, out); diff != "" || err != nil {
 		t.Errorf("%v, report (-want +got):\n%s", err, diff)

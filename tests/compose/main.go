@@ -2,7 +2,7 @@
 // refuses and why. It plans the deploys of the others, and counts the questions that a user gets.
 //
 // It fails if a file that files.txt lists as parsed is refused, or gets a question that the list lacks. It also fails
-// if the same deploy again, or one with new tags of the images, gets any question.
+// if the same deploy again, or one with new tags of the images, gets any question, and if too many files plan only on one node.
 //
 // The files come from snapshots of their repositories:
 //
@@ -132,6 +132,7 @@ func checkRepository(ctx context.Context, opt options, in *repository, r *report
 		}
 		if o.project != nil {
 			o.asked = ask(o.project)
+			r.threeNodes.add(in.name+"/"+f.path, o.project, dir)
 		}
 		r.add(in.name, f, o)
 		if opt.update {

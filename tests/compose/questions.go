@@ -65,7 +65,7 @@ var (
 // ask deploys a project on a cluster with private addresses, and on one with public addresses.
 func ask(project *compose.Project) (q questions) {
 	for _, subnet := range []netip.Addr{privateSubnet, publicSubnet} {
-		first, nags, err := deployThrice(newCluster(subnet), project.Request())
+		first, nags, err := deployThrice(newCluster(subnet, 3), project.Request())
 		if err != nil {
 			return questions{refusal: err}
 		}
@@ -109,14 +109,10 @@ func deployThrice(c *cluster, req *api.DeployRequest) (first *change.Plan, nags 
 	return first, nags, nil
 }
 
-// deploy applies a copy of a request, as the leader receives it, with the images that image returns.
+// deploy applies a copy of a request, with the images that image returns.
 func deploy(c *cluster, req *api.DeployRequest, image func(string) string) (*change.Plan, error) {
-	sent, err := json.Marshal(req)
+	received, err := asReceived(req)
 	if err != nil {
-		return nil, err
-	}
-	var received api.DeployRequest
-	if err := json.Unmarshal(sent, &received); err != nil {
 		return nil, err
 	}
 	for i := range received.Services {
@@ -126,7 +122,17 @@ func deploy(c *cluster, req *api.DeployRequest, image func(string) string) (*cha
 	if err := received.Validate(); err != nil {
 		return nil, err
 	}
-	return c.apply(change.Deploy{DeployRequest: &received})
+	return c.apply(change.Deploy{DeployRequest: received})
+}
+
+// asReceived returns a copy of a request, as the leader gets it.
+func asReceived(req *api.DeployRequest) (*api.DeployRequest, error) {
+	sent, err := json.Marshal(req)
+	if err != nil {
+		return nil, err
+	}
+	received := new(api.DeployRequest)
+	return received, json.Unmarshal(sent, received)
 }
 
 func sameImage(image string) string { return image }

@@ -26,6 +26,8 @@ type report struct {
 	worse    []string
 	better   int
 	tally    tally
+
+	threeNodes threeNodes
 }
 
 func newReport(opt options) *report {
@@ -81,6 +83,9 @@ func (r *report) print(out io.Writer) error {
 		r.parsed, r.files, 100*float64(r.parsed)/float64(max(r.files, 1)), r.shared)
 	r.tally.print(out, r.opt.questions || r.opt.only != "")
 	r.warnings.print(out, r.opt.warnings || r.opt.only != "")
+	if err := r.threeNodes.print(out); err != nil {
+		return err
+	}
 	if better := r.better + r.tally.better; better > 0 && !r.opt.update {
 		fmt.Fprintf(out, "%d files are better than in the list; write that into it with -update\n", better)
 	}
