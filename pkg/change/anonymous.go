@@ -19,7 +19,7 @@ func warnAnonymous(snap *api.Snapshot, svc *api.Service) []string {
 	if stays || svc.Spec.Mode.Global() || svc.Spec.Task.Attended != nil {
 		return nil
 	}
-	targets := anonymousTargets(&svc.Spec, find.Tasks(snap, svc.ID))
+	targets := anonymousTargets(find.Tasks(snap, svc.ID))
 	targets = slices.DeleteFunc(targets, func(target string) bool { return replacesAnonymous(&svc.Spec.Task, target) })
 	if len(targets) == 0 || len(find.Candidates(snap, &svc.Spec)) < 2 {
 		return nil
@@ -34,14 +34,8 @@ func isWaitedFor(m api.Mount) bool {
 	return m.Type == api.MountVolume && m.Source != "" && !m.Shared && !strings.Contains(m.Source, "Node.")
 }
 
-// anonymousTargets returns the mount points of a service's anonymous volumes: the volumes in
-// its spec, and those of its running tasks that may have files.
-func anonymousTargets(spec *api.ServiceSpec, tasks []*api.Task) (targets []string) {
-	for _, m := range spec.Task.Mounts {
-		if m.Type == api.MountVolume && m.Source == "" {
-			targets = append(targets, m.Target)
-		}
-	}
+// anonymousTargets returns the mount points of the anonymous volumes of running tasks that may have files.
+func anonymousTargets(tasks []*api.Task) (targets []string) {
 	for _, t := range tasks {
 		if isLive(t) {
 			targets = append(targets, t.Status.AnonymousData().All()...)

@@ -199,6 +199,15 @@ func TestDirectoryThatSomeNodesHave(t *testing.T) {
 	d.runsOn("a.1 n3", "b.1 n3", "c.1 waits", "web.1 n1", "web.2 n1")
 }
 
+func TestDatabaseWithFilesOnSeveralNodes(t *testing.T) {
+	d := newDisks(t)
+	d.mkdir("n1", "/srv/none/d", true)
+	d.mkdir("n3", "/srv/none/d", true)
+	if plan := d.do(d.stack(postgres("db", "./d"))); !warned(plan, "which has files on n1, n3") {
+		t.Errorf("warnings: %q", plan.Warnings)
+	}
+}
+
 func TestDirectoryHoldsItsTasks(t *testing.T) {
 	shared := []string{mounting("a", "./d:/data", replicas(2)), mounting("b", "./d:/data:ro")}
 	for name, takeAway := range map[string]func(*disks){

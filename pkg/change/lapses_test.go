@@ -273,7 +273,7 @@ func TestDatabaseLeavesItsAnonymousVolume(t *testing.T) {
 			c.reportFiles(pgData, api.VolumeFiles{Filled: pgData})
 			return c
 		}
-		deployed().wantAccept(availability("n1", api.AvailabilityDrain), want...)
+		deployed().wantAccept(availability("n1", api.AvailabilityDrain)) // a database waits
 		deployed().wantAccept(availability("n2", api.AvailabilityDrain))
 		deployed().wantAccept(restart("shop_db"))
 		c := deployed()

@@ -11,7 +11,6 @@ import (
 
 const (
 	becomes = "service shop_db runs as a singleton"
-	anyNode = "Its first task may get any of them"
 )
 
 func (c *cluster) isSingleton() bool { return c.snap().ServiceByName("shop_db").Spec.Task.Singleton }
@@ -25,8 +24,8 @@ func TestDatabaseBecomesASingleton(t *testing.T) {
 	}{
 		"a shared volume":       {postgres("db", "nfs"), true, becomes},
 		"a path on a share":     {postgres("db", "/mnt/db"), true, becomes},
-		"a local path":          {postgres("db", "/srv/db"), false, anyNode},
-		"an unknown path":       {postgres("db", "/other"), false, anyNode},
+		"a local path":          {postgres("db", "/srv/db"), false, ""},
+		"an unknown path":       {postgres("db", "/other"), false, ""},
 		"a path on one node":    {postgres("db", "/srv/db", onN1), false, ""},
 		"a share on one node":   {postgres("db", "nfs", onN1), false, ""},
 		"a local volume":        {postgres("db", "data"), false, ""},

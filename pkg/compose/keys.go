@@ -179,7 +179,7 @@ var serviceRules = []rule{
 	{"services.*.userns_mode", honoured, ""},
 	{"services.*.uts", refused, "every task has its own UTS namespace"},
 	{"services.*.volumes", differs, "anonymous volumes stay on their node for the slot's next task; see [volumes](../guides/volumes.md)"},
-	{"services.*.volumes.[].bind.create_host_path", differs, "a missing directory is created only for services that are bound to one node, and not if the path looks like a file"},
+	{"services.*.volumes.[].bind.create_host_path", differs, "a missing directory is created on the node that runs the task, but not if the path looks like a file"},
 	{"services.*.volumes.[].bind.propagation", honoured, ""},
 	{"services.*.volumes.[].bind.recursive", warned, notYet + "; the engine's default applies"},
 	{"services.*.volumes.[].bind.selinux", differs, "orch labels no path; a deploy warns if a node with [SELinux](hosts.md#selinux) suits the service"},
