@@ -46,6 +46,11 @@ var Additions = []Addition{
 			return is && update.Encryption != nil
 		},
 	},
+	{
+		// A leader of 0.6.0 would start the tasks on the empty volume.
+		Name:   "the copy of a service's files into its new volume",
+		Stored: func(c *Change) bool { return c.Record != nil && c.Record.Kind == VolumeImports.Name },
+	},
 }
 
 // AdditionsIn returns the names of the additions that a request uses.

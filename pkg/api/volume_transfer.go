@@ -113,6 +113,11 @@ func (s *Snapshot) HoldOn(t *Task, on *Node) string {
 	if work := s.TransferOn(t, on); work != "" || len(s.Records) == 0 || on == nil {
 		return work
 	}
+	if v, err := s.ImportOn(t, on); err != nil {
+		return err.Error()
+	} else if v != nil {
+		return v.String()
+	}
 	for i := range t.Spec.Mounts {
 		if m := &t.Spec.Mounts[i]; m.NamedVolume() {
 			mirror, err := Mirrors.Get(s, t.Fill(m.Source, on))

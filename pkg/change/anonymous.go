@@ -24,7 +24,7 @@ func warnAnonymous(snap *api.Snapshot, svc *api.Service) []string {
 	if len(targets) == 0 || len(find.Candidates(snap, &svc.Spec)) < 2 {
 		return nil
 	}
-	return []string{fmt.Sprintf("service %s keeps data in anonymous volumes (%s): a task that moves to another node starts with empty ones; declare a named volume for data that you need, and copy the data into it",
+	return []string{fmt.Sprintf("service %s keeps data in anonymous volumes (%s): a task that moves to another node starts with empty ones; declare a named volume for data that you need",
 		svc.Spec.Name, strings.Join(targets, ", "))}
 }
 

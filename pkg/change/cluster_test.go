@@ -18,6 +18,7 @@ import (
 	"github.com/orch-dev/orch/pkg/feature/volumes"
 	"github.com/orch-dev/orch/pkg/orchestrator"
 	"github.com/orch-dev/orch/pkg/reconcile"
+	"github.com/orch-dev/orch/pkg/volume"
 )
 
 // features have checks and planners. Their other parts do not run here.
@@ -39,6 +40,8 @@ type cluster struct {
 	started func(*api.Task)          // called before a container starts
 	broken  string                   // an image whose tasks fail
 	gaps    map[string]bool          // services that had no serving task after a change
+
+	copiesNothing bool // no node ends an import
 }
 
 func newCluster(t testing.TB, nodes int, seed uint64) *cluster {
@@ -169,6 +172,9 @@ func (c *cluster) step() bool {
 		if status := nextStatus(snap, t); status != t.Status {
 			moves = append(moves, func() { c.report(t, status) })
 		}
+	}
+	if copied := volume.ObeyImports(snap); len(copied) > 0 && !c.copiesNothing {
+		moves = append(moves, func() { c.commit(copied...) })
 	}
 	if c.acked < snap.Index {
 		moves = append(moves, func() { c.acked = snap.Index })

@@ -31,18 +31,19 @@ func (c *cluster) misplace(image, source, target, dir string) {
 	}
 }
 
-// A deploy that takes a misplaced database from its anonymous volume is a lapse, unless the files were copied.
+// A deploy that takes a misplaced database from its anonymous volume is a lapse, unless it or the user copies the files.
 func TestLapsesOfMisplacedDatabases(t *testing.T) {
 	const pgHome, mysql = "/var/lib/postgresql", "/var/lib/mysql"
 	for name, tt := range map[string]struct {
 		image, target, dir string
 		next               string
 		keepsFiles         bool
+		copiesFiles        bool
 	}{
-		"postgres":        {image: "postgres:17", target: pgHome, dir: pgData, next: pg("data")},
-		"an own image":    {image: "own", target: pgHome, dir: pgData, next: db("own", "data:"+pgData)},
-		"mysql":           {image: "mysql:8", target: mysql + "/data", dir: mysql, next: db("mysql:8", "data:"+mysql)},
-		"mongo":           {image: "mongo:8", target: "/data", dir: "/data/db", next: db("mongo:8", "data:/data/db")},
+		"postgres":        {image: "postgres:17", target: pgHome, dir: pgData, next: pg("data"), copiesFiles: true},
+		"an own image":    {image: "own", target: pgHome, dir: pgData, next: db("own", "data:"+pgData), copiesFiles: true},
+		"mysql":           {image: "mysql:8", target: mysql + "/data", dir: mysql, next: db("mysql:8", "data:"+mysql), copiesFiles: true},
+		"mongo":           {image: "mongo:8", target: "/data", dir: "/data/db", next: db("mongo:8", "data:/data/db"), copiesFiles: true},
 		"a new --datadir": {image: "mysql:8", target: mysql + "/data", dir: mysql, next: db("mysql:8", "data:"+mysql+"/data", "command: [--datadir=/var/lib/mysql/data]")},
 		"another volume":  {image: "mysql:8", target: mysql + "/data", dir: mysql, next: db("mysql:8", "other:"+mysql+"/data"), keepsFiles: true},
 		"a new version":   {image: "postgres:17", target: pgHome, dir: pgData, next: db("postgres:17.2", "data:"+pgHome), keepsFiles: true},
@@ -57,7 +58,7 @@ func TestLapsesOfMisplacedDatabases(t *testing.T) {
 				deploy := c.file(shop(tt.next))
 				deploy.Contents, deploy.Strict = database.Contents{{Volume: "shop_data"}: isCopied}, true
 				deploy.Left = database.Contents{{Volume: "shop_data"}: false}
-				isLapse := !isCopied && !tt.keepsFiles
+				isLapse := !isCopied && !tt.keepsFiles && !tt.copiesFiles
 				if refusal := c.refusal(deploy); (refusal != "") != isLapse {
 					t.Errorf("copied: %v; with --strict: %q", isCopied, refusal)
 				}
@@ -66,10 +67,13 @@ func TestLapsesOfMisplacedDatabases(t *testing.T) {
 				if strings.Contains(warnings, "load a dump") || strings.Contains(warnings, "starts empty") != isLapse {
 					t.Errorf("copied: %v; the warnings: %s", isCopied, warnings)
 				}
+				if strings.Contains(warnings, "gets a copy of the anonymous volume at "+tt.dir) != (tt.copiesFiles && !isCopied) {
+					t.Errorf("copied: %v; the warnings: %s", isCopied, warnings)
+				}
 				if !isLapse {
 					continue
 				}
-				if !strings.Contains(warnings, "anonymous volume at "+tt.dir+" on n1: copy them first") {
+				if !strings.Contains(warnings, "anonymous volume at "+tt.dir+" on n1. A deploy copies them if") {
 					t.Errorf("no way to keep the files in: %s", warnings)
 				}
 				back := c.do(change.Steer{SteerRequest: &api.SteerRequest{Service: "shop_db", Action: api.SteerRollback}})
@@ -98,6 +102,7 @@ func TestHomeEndsWhileItsNodeIsLost(t *testing.T) {
 	c.misplace("postgres:17", "data", "/var/lib/postgresql", pgData)
 	c.lose("n1")
 	c.do(c.file(shop(pg("other"))))
+	c.forget("shop_other")
 	c.wantLive("shop_db.1 postgres:17 on n2")
 }
 

@@ -19,6 +19,7 @@ const (
 	LossEmpty    Loss = "empty"    // NAME is a service, which gets an empty place where it had files
 	LossDatabase Loss = "database" // NAME is a service, whose removal also removes its misplaced database
 	LossSplit    Loss = "split"    // NAME is a volume, of which a further task gets an empty copy
+	LossStale    Loss = "stale"    // NAME is a service, which gets files that a copy has left behind
 	LossWriters  Loss = "writers"  // NAME is a volume, to which a second copy of a program begins to write
 	LossOutage   Loss = "outage"   // NAME is a service, which keeps only replicas that cannot run
 )

@@ -25,8 +25,8 @@ func (p *Plan) findEmptyPlaces() {
 		if old == nil {
 			continue
 		}
-		for _, move := range Moves(p.in.Snapshot, old, next) {
-			if p.leavesFiles(move) {
+		for _, move := range Moves(p.in.Snapshot, p.afterImports(old, next), next) {
+			if p.leavesFiles(move) && !p.undoesImport(next, move) {
 				p.judgeNewPlace(old, next, move)
 			}
 		}
@@ -50,7 +50,7 @@ func (p *Plan) findRemovedDatabases() {
 		p.Lapse(Lapse{
 			Loss: LossDatabase, Kind: api.KindService, Name: svc.Spec.Name, Stack: svc.Stack, State: "removed with its database", Cause: cause,
 			Why: fmt.Sprintf("the database of %s is deleted three days after the service: %s", svc.Spec.Name, cause),
-			Do:  "Its volume is mounted at the wrong path. Copy the files first: see " + manual.MisplacedFiles.String(),
+			Do:  "Its volume is mounted at the wrong path. Correct that, and deploy first, which copies the files: see " + manual.MisplacedFiles.String(),
 		})
 	}
 }
@@ -157,9 +157,9 @@ func wayBack(move Move) string {
 	const toMove = "To move them, save them with `orch cp` or as a dump, confirm the change, and bring them back"
 	switch {
 	case move.Anonymous != nil:
-		return fmt.Sprintf("Its files are in the anonymous volume at %s on %s: copy them first, see %s", move.Anonymous.Path, move.Anonymous.Hostname, manual.MisplacedFiles)
+		return fmt.Sprintf("Its files are in the anonymous volume at %s on %s. A deploy copies them if it only mounts an empty named volume at that path: see %s", move.Anonymous.Path, move.Anonymous.Hostname, manual.MisplacedFiles)
 	case move.From == database.Place{}:
-		return "If an anonymous volume has its files, copy them first: see " + manual.MisplacedFiles.String()
+		return "If an anonymous volume has its files, a deploy copies them if it only mounts an empty named volume in its place: see " + manual.MisplacedFiles.String()
 	case move.NewTarget != "":
 		return fmt.Sprintf("Is the path misspelled? Unless the program now expects its files at %s, mount them at %s again", move.NewTarget, move.Target)
 	case move.From == move.To:

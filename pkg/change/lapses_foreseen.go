@@ -151,7 +151,7 @@ func (f *forecast) findLeftDatabase(svc *api.Service, uses []api.VolumeUse) {
 		f.plan.Lapse(Lapse{
 			Loss: LossEmpty, Kind: api.KindService, Name: svc.Spec.Name, Stack: svc.Stack, State: "starts empty", Cause: cause,
 			Why: fmt.Sprintf("the database %s starts empty: %s", svc.Spec.Name, cause),
-			Do:  "The service has no named volume for its files. Give it one, and copy the files first: see " + manual.MisplacedFiles.String(),
+			Do:  "The service has no named volume for its files. Give it one first, and that deploy copies them: see " + manual.MisplacedFiles.String(),
 		})
 	}
 }

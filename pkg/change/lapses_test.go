@@ -346,11 +346,10 @@ func TestRedisGetsAVolume(t *testing.T) {
 	for name, tt := range map[string]struct {
 		before string
 		files  api.VolumeFiles
-		want   []api.LapseID
 	}{
-		"with files":               {"", api.VolumeFiles{Filled: "/data"}, []api.LapseID{"empty:shop_db"}},
-		"without files":            {"", api.VolumeFiles{Empty: "/data"}, nil},
-		"at MongoDB's path before": {"data:/data/db", api.VolumeFiles{Empty: "/data"}, nil},
+		"with files":               {"", api.VolumeFiles{Filled: "/data"}},
+		"without files":            {"", api.VolumeFiles{Empty: "/data"}},
+		"at MongoDB's path before": {"data:/data/db", api.VolumeFiles{Empty: "/data"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, 1, 1)
@@ -358,12 +357,21 @@ func TestRedisGetsAVolume(t *testing.T) {
 			c.reportFiles("/data", tt.files)
 			next := c.file(stack(db("redis:7", "data:/data")))
 			next.Left = database.Contents{{Volume: "shop_data"}: false}
-			c.wantAccept(next, tt.want...)
+			c.begin(next)
+			if got := imports(c.snap()); len(got) != 1 {
+				t.Errorf("the deploy copies %q", got)
+			}
 		})
 	}
+	c := newCluster(t, 1, 1)
+	c.do(c.file(stack(db("redis:7", ""))))
+	c.reportFiles("/data", api.VolumeFiles{Filled: "/data"})
+	toPath := c.file(stack(db("redis:7", "/srv/redis:/data")))
+	toPath.Contents = database.Contents{{Path: "/srv/redis"}: false}
+	c.wantAccept(toPath, "empty:shop_db")
 }
 
-// The state shows where such a database has its files, so the question does not depend on its node.
+// The state shows where such a database has its files, so neither the copy nor the question depends on its node.
 func TestMisplacedDatabaseOnASilentNode(t *testing.T) {
 	silent := func() *cluster {
 		c := newCluster(t, 2, 1)
@@ -372,6 +380,9 @@ func TestMisplacedDatabaseOnASilentNode(t *testing.T) {
 		return c
 	}
 	c := silent()
-	c.wantAccept(c.file(shop(pg("data"))), "empty:shop_db")
+	c.begin(c.file(shop(pg("data"))))
+	if got := imports(c.snap()); len(got) != 1 {
+		t.Errorf("the deploy copies %q", got)
+	}
 	silent().wantAccept(change.RemoveStacks{RemoveStacksRequest: &api.RemoveStacksRequest{Stacks: []string{"shop"}}}, "database:shop_db")
 }

@@ -132,7 +132,7 @@ func placeAt(svc *api.Service, target string) (database.Place, *api.Mount) {
 	var below string
 	for i := range svc.Spec.Task.Mounts {
 		m := &svc.Spec.Task.Mounts[i]
-		rest, isWithin := strings.CutPrefix(path.Clean(target)+"/", strings.TrimSuffix(path.Clean(m.Target), "/")+"/")
+		rest, isWithin := api.PathBelow(target, m.Target)
 		if isWithin && (inner == nil || len(rest) < len(below)) {
 			inner, below = m, rest
 		}

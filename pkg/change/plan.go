@@ -77,6 +77,9 @@ func Make(in Input, edits ...Edit) (*Plan, error) {
 	if err := p.planDirectories(); err != nil {
 		return nil, err
 	}
+	if err := p.planImports(); err != nil {
+		return nil, err
+	}
 	if err := p.check(); err != nil {
 		return nil, err
 	}

@@ -170,7 +170,7 @@ func serves(t *api.Task) bool {
 
 // obey has the nodes do what the leader wants, and report it.
 func (r *rehearsal) obey(round int) {
-	reports := volume.ObeyMirrors(r.snap, r.now)
+	reports := append(volume.ObeyMirrors(r.snap, r.now), volume.ObeyImports(r.snap)...)
 	for _, t := range r.snap.Tasks {
 		node := r.snap.Nodes[t.NodeID]
 		if node == nil || node.State != api.NodeReady || node.Info.EngineSilent || t.Status.State == api.TaskPending || volume.AwaitsMirror(r.snap, t) {

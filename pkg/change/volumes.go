@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/volume"
 )
 
 // volumeCopy identifies a node's copy of a local volume.
@@ -77,9 +78,11 @@ func (f *forecast) volumes() (uses []api.VolumeUse) {
 			switch mirrored := m != nil && old != nil && old.Made; {
 			case e.verb == api.StepStop && (mirrored && m.Primary.Node != c.node || used[c] || f.partial || f.opened(c, e.round)):
 				continue
+			case e.verb == api.StepStop && use.Anonymous && f.plan.isImported(c.service, c.volume):
+				continue
 			case e.verb == api.StepStop:
 				use.Fate = api.VolumeLeft
-			case use.Anonymous || mirrored || existed[c] || f.before.Nodes[c.node].Info.HasVolume(c.volume):
+			case use.Anonymous || mirrored || existed[c] || volume.ImportOf(f.plan.after, c.volume) != nil || f.before.Nodes[c.node].Info.HasVolume(c.volume):
 				use.Fate = api.VolumeReused
 			default:
 				use.Fate = api.VolumeEmpty

@@ -55,6 +55,6 @@ func (m *Misplaced) Problem(service string) api.Problem {
 	return api.Problem{
 		Kind: api.KindService, Name: service, Code: api.ProblemDatabaseMisplaced,
 		Why: fmt.Sprintf("its database is %s. %s", m.Where(), harm),
-		Do:  fmt.Sprintf("%s, and deploy. That starts an empty database, so first %s: see %s", m.Fix(), m.HowToKeep(), manual.MisplacedFiles),
+		Do:  fmt.Sprintf("%s, and deploy. %s: see %s", m.Fix(), m.HowToKeep(), manual.MisplacedFiles),
 	}
 }

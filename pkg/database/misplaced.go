@@ -270,15 +270,18 @@ func (m *Misplaced) Where() string {
 
 // Fix says which mount is right.
 func (m *Misplaced) Fix() string {
+	if m.InVolume && !m.Mount.NamedVolume() { // a deploy copies the files only into a volume
+		return "mount a named volume at " + m.Path
+	}
 	return fmt.Sprintf("mount %s at %s", m.Mount.Source, cmp.Or(m.Path, "the data directory that the image's manual names"))
 }
 
 // HowToKeep says how the files get into the right mount.
 func (m *Misplaced) HowToKeep() string {
 	if m.InVolume {
-		return "stop the service and copy the files"
+		return "That deploy copies the files"
 	}
-	return "dump the database, to load it afterwards"
+	return "That starts an empty database, so first dump it, to load it afterwards"
 }
 
 // MisplacedOf returns the misplaced databases of a service's slots. It judges each slot by its last task that was ready,

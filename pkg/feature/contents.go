@@ -43,6 +43,9 @@ func askContents(ctx context.Context, m *Manager, specs ...api.ServiceSpec) (lef
 		ask(left, move.From, &move.Old.Spec, used)
 		ask(gotten, move.To, move.Next, used)
 	}
+	for _, v := range change.Imports(snap, specs) { // it fills only a volume without any files
+		ask(gotten, database.Place{Volume: v.Volume}, &api.ServiceSpec{}, nil)
+	}
 	return left, gotten
 }
 

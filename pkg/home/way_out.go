@@ -69,7 +69,8 @@ func (h *Home) sharers() (names []string) {
 func (h *Home) WayOut() string {
 	spec := &h.service.Spec
 	if h.IsAnonymous() {
-		return "first mount a named volume at " + h.Path + ", and deploy. It then has an empty database, unless you copy the files as `orch doctor` says" + h.volumesToo()
+		return "first mount a named volume at " + h.Path + ", and deploy. That copies the files when " + h.Hostname +
+			" is available, and `orch volume forget` gives them up" + h.volumesToo()
 	}
 	constraint, node := h.choice()
 	// `orch service update` would change the constraints of only one service.

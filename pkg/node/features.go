@@ -39,7 +39,8 @@ func (m *member) listFeatures() feature.List {
 	return feature.List{
 		deployers.New(),
 		volumes.New(volumes.Config{
-			Engine: m.engine, View: m.view, VolumePath: m.engine.VolumePath, Changed: m.agent.Changed, MirrorIsMounted: m.mirrors.IsMounted, Log: m.log,
+			Engine: m.engine, View: m.view, VolumePath: m.engine.VolumePath, Imports: m.engine,
+			Changed: m.agent.Changed, MirrorIsMounted: m.mirrors.IsMounted, Log: m.log,
 		}),
 		mirrors.New(m.mirrors),
 		mirrors.NewImages(mirrors.ImagesConfig{Engine: m.engine, ImagesOf: m.managers.Images}),

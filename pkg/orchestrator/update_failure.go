@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/volume"
 )
 
 // stopIfFailed pauses an update or rolls it back if it must not go on. It returns the resulting service, which is svc
@@ -145,7 +146,7 @@ func (p *planner) failure(svc *api.Service, s *slot) (at time.Time, why string) 
 			return s.wait.due, p.called(t) + " was not replaced: its next task " + s.wait.why
 		}
 		due := progressDue(svc, t.Task)
-		if due.IsZero() || due.After(p.Now) || isOutdated(svc, t) || s.progress(svc) == unfilled {
+		if due.IsZero() || due.After(p.Now) || isOutdated(svc, t) || s.progress(svc) == unfilled || volume.AwaitsImport(p.Snapshot, t.Task) {
 			continue
 		}
 		why := fmt.Sprintf("%s: not available after %v", p.called(t), svc.Spec.Deadline())

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/volume"
 )
 
 // An update is on hold while its first task would wait for a dependency, while it is paused, and until
@@ -141,7 +142,7 @@ func (s *slot) unreached(svc *api.Service) bool {
 // oldVersion returns the service as it was before its update, with the present replicas and rules. It
 // returns nil if no old task can be repeated. An old migration is never repeated, because it could undo
 // work or do it twice. A service that was scaled to 0 stays stopped, because the pending migration may
-// require that.
+// require that. Nor is a task repeated whose files are copied into a volume: its writes would be lost.
 func (p *planner) oldVersion(svc *api.Service, tasks []*task) *api.Service {
 	var model *task
 	for _, t := range tasks {
@@ -153,7 +154,7 @@ func (p *planner) oldVersion(svc *api.Service, tasks []*task) *api.Service {
 	}
 	before := svc.Before()
 	stopped := before != nil && !before.Mode.Global() && before.Replicas == 0
-	if model == nil || stopped || len(p.Snapshot.Awaiting(svc)) > 0 {
+	if model == nil || stopped || len(p.Snapshot.Awaiting(svc)) > 0 || volume.HasOldFiles(p.Snapshot, svc, model.Task) {
 		return nil
 	}
 	old := *svc.OnHold()

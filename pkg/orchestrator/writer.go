@@ -53,6 +53,9 @@ func (p *planner) rollbackConflict(back *api.Service) string {
 	if excess := capacity.Exceeded(p.Snapshot.With(planned), []api.Change{{Service: back}}); excess != nil {
 		return excess.String()
 	}
+	if stale := volume.StaleOrigins(p.Snapshot, p.Snapshot.Services[back.ID], back); len(stale) > 0 {
+		return "the volume " + stale[0].Volume + " may have newer files than " + stale[0].From()
+	}
 	if !database.IsServer(&back.Spec) {
 		return ""
 	}

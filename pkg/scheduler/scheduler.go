@@ -109,6 +109,9 @@ func (f *fit) choose(t *api.Task) choice {
 	if why := cmp.Or(f.awaitsReport(t, i), f.awaitsOrphan(t)); why != "" {
 		return choice{node: -1, why: why}
 	}
+	if volume.HasOldFiles(f.snap, f.svc, t) {
+		return choice{node: -1, why: api.ReasonWaiting.Text("its update, because a volume has replaced its files")}
+	}
 	if why := f.dataObstacle(f.withSidecars(t), i); why != "" {
 		return choice{node: -1, why: why}
 	}
@@ -134,7 +137,7 @@ func (f *fit) assign(t *api.Task, c choice) *api.Task {
 	if code := api.ReasonOf(t.Reason); code == api.ReasonNoNode || code == api.ReasonWaiting {
 		next.Reason = "" // other reasons, such as why the task was created, stay
 	}
-	if Unplaceable(t) && f.svc.Update.Running() {
+	if (Unplaceable(t) || volume.AwaitsImport(f.snap, t)) && f.svc.Update.Running() {
 		next.FoundNode = f.now
 	}
 	next.Note(f.now, api.ReasonPlaced.Text(node.Hostname+": "+c.why))

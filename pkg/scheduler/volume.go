@@ -229,10 +229,19 @@ func (f *fit) placeHome(t *api.Task, h *site) (int, string) {
 func (p *planner) awaitsWork(t *api.Task, h *site) string {
 	for _, i := range h.nodes {
 		if work := p.snap.HoldOn(t, p.nodes[i]); work != "" && p.nodes[i].State == api.NodeReady {
-			return api.ReasonWaiting.Text(work)
+			return cmp.Or(p.failedImport(t, i), api.ReasonWaiting.Text(work))
 		}
 	}
 	return ""
+}
+
+// failedImport returns the reason of a task whose files could not be copied into its volume on node i, or "".
+func (p *planner) failedImport(t *api.Task, i int) string {
+	v, _ := p.snap.ImportOn(t, p.nodes[i]) // HoldOn reports the error
+	if v == nil || v.Failure == "" {
+		return ""
+	}
+	return api.ReasonNoNode.Text(fmt.Sprintf("%v has failed: %s. Fix that, and orch tries again. Or %s", v, v.Failure, v.WayBack()))
 }
 
 // volumeRecords reads the records at their first use: most plans place no task with a volume.
@@ -268,7 +277,7 @@ func (p *planner) dataObstacle(t *api.Task, i int) string {
 		}
 	}
 	if work != "" {
-		return api.ReasonWaiting.Text(work)
+		return cmp.Or(p.failedImport(t, i), api.ReasonWaiting.Text(work))
 	}
 	return ""
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
@@ -24,13 +25,13 @@ func CanClone(dir string) bool {
 	return unix.IoctlFileClone(int(files[0].Fd()), int(files[1].Fd())) == nil
 }
 
-// Copy makes the directory to a copy of from, and flushes it. To must be missing, and nothing may write to from meanwhile.
+// Copy makes to a copy of the directory or file from, and flushes it. To must be missing, and nothing may write to from meanwhile.
 // Runs of zeros become holes, because an older restic fills those of a restored file.
 func Copy(ctx context.Context, from, to string) error {
 	if err := run(command(ctx, "cp", "--archive", "--sparse=always", "--no-target-directory", "--", from, to), priority.Urgent); err != nil {
 		return fmt.Errorf("copy %s: %w", from, err)
 	}
-	return Sync(to)
+	return Sync(filepath.Dir(to))
 }
 
 // Clone makes the directory to a copy of from that shares its blocks. To must be missing or empty, and nothing may

@@ -14,6 +14,9 @@ import (
 //   - all copies that no task uses
 func PlanForget(snap *api.Snapshot, volume string) ([]api.Change, *api.ForgetVolumeResponse, error) {
 	r := Read(snap)
+	if v := ImportOf(snap, volume); v != nil && !IsReady(snap, v.Node) && r.hasCopyBeside(v) {
+		return giveUpImport(snap, v), &api.ForgetVolumeResponse{Forgotten: []string{v.Hostname}}, nil
+	}
 	if m := r.mirrors[volume]; m != nil && InDoubt(snap, m) {
 		return r.forgetInDoubt(m)
 	} else if HasSpare(snap, m) {

@@ -86,6 +86,9 @@ func (r *Records) mountsMirror(m api.Mount) bool {
 func (r *Records) takesTasks(id api.NodeID) bool { return r.snap.Nodes[id].TakesTasks() }
 
 func (r *Records) plainHome(name string, t *api.Task, placed []*api.Task) *Home {
+	if home := r.sharedHome(name, t, placed); home != nil {
+		return home
+	}
 	var own, siblings, others []api.NodeID // of this slot, of the service's other slots, and of other services
 	note := func(node api.NodeID, sameService, sameSlot bool) {
 		switch {

@@ -21,9 +21,9 @@ func UsedBy(snap *api.Snapshot) map[api.ServiceID][]string {
 	return used
 }
 
-// Managed returns the volumes for which the leader may stop tasks: those with a mirror, a hold, or a running transfer.
+// Managed returns the volumes for which the leader may stop tasks: those with a mirror, a hold, an import, or a running transfer.
 func Managed(snap *api.Snapshot) []string {
-	names := slices.Concat(api.SortedKeys(api.Mirrors.Encoded(snap)), api.SortedKeys(api.VolumeHolds.Encoded(snap)))
+	names := slices.Concat(api.SortedKeys(api.Mirrors.Encoded(snap)), api.SortedKeys(api.VolumeHolds.Encoded(snap)), api.SortedKeys(api.VolumeImports.Encoded(snap)))
 	for _, t := range runningTransfers(snap) {
 		for _, v := range t.Volumes {
 			names = append(names, v.Name, v.Staged, v.Kept)

@@ -14,10 +14,14 @@ import (
 //
 //   - No task goes on with a copy that is not current.
 //   - A running restore or move is still possible, and leaves no two replicas on one directory.
+//   - No volume is restored or moved while it waits for the files of an import.
 //   - No backup loses its protection.
 //
 // Reports of tasks and nodes are facts, and a recovery of the cluster is healing. Check refuses neither.
 func Check(before *api.Snapshot, changes []api.Change, consent Consent) error {
+	if err := checkImports(before, changes); err != nil {
+		return err
+	}
 	places, backups := concerns(before, changes)
 	if !places && !backups || before.Cluster == nil {
 		return nil

@@ -9,6 +9,7 @@
 //	home.go        where a task has its data; standing.go says whether the task may start there
 //	vanished.go    copies whose data has gone, and caches; retired.go finds the files of former mirrors
 //	relocate.go    restores and moves; forget.go and departure.go give copies up
+//	import.go      a volume gets the files of a directory or an anonymous volume; origin.go remembers that
 //	policy.go      the one policy of a volume; retention.go says when its backups expire
 //	no_files.go    the last backup with files of a volume that has none now
 //	mirror.go      the record of a mirrored volume; mirror_phase.go says what each of its phases allows
@@ -156,7 +157,8 @@ func Step(snap *api.Snapshot, now time.Time) []api.Change {
 		r.renumberJoined(v)
 		r.closePromises(v, now)
 	}
-	return r.changes()
+	imports := r.stepImports()
+	return append(imports, r.changes()...)
 }
 
 // PlanRecord stores what Read has found.

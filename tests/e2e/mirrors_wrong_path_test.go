@@ -1,11 +1,8 @@
 package e2e
 
 import (
-	"os/exec"
 	"slices"
 	"testing"
-
-	"github.com/moby/moby/client"
 
 	"github.com/orch-dev/orch/pkg/lab"
 	"github.com/orch-dev/orch/tests/images"
@@ -40,17 +37,8 @@ func TestMirrorWrongPath(t *testing.T) {
 	d.do(t, nil, "node", "activate", home)
 	hasRow()
 
-	d.do(t, nil, "service", "scale", "up_db=0")
-	labels := make(client.Filters).Add("label", labelLab+"="+d.Options().Name, "orch.service=up_db", "orch.target="+right)
-	found, err := d.engine.VolumeList(t.Context(), client.VolumeListOptions{Filters: labels})
-	if err != nil || len(found.Items) != 1 {
-		t.Fatalf("the anonymous volumes: %+v, %v", found.Items, err)
-	}
-	if out, err := exec.CommandContext(t.Context(), "cp", "-a", found.Items[0].Mountpoint+"/.", d.path(t, home, "up_data")).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
 	d.set("TARGET=" + right)
-	d.do(t, []string{"everything runs"}, deploy...)
+	d.do(t, []string{"gets a copy of the anonymous volume", "everything runs"}, deploy...)
 	hasRow()
 
 	primary, _ := d.awaitMirrors(t, "n1", "up_data")

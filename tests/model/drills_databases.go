@@ -43,7 +43,7 @@ var databaseDrills = []drill{
 	{code: api.ProblemDatabaseMisplaced, name: "correct the mount", run: func(d drilling) {
 		d.deployMisplaced("{}")
 		d.follow("mount shop_data at "+databaseDir, func(overview.Problem) {
-			d.mustSucceed(d.deployText(rightlyPlacedFile("{}"), "--accept", "empty:shop_db"))
+			d.mustSucceed(d.deployText(rightlyPlacedFile("{}")))
 		})
 	}},
 	{name: "a misplaced database does not move with its volume", run: func(d drilling) {
@@ -54,7 +54,7 @@ var databaseDrills = []drill{
 		d.mustFail("without the database in the anonymous volume", "volume move shop_data --node n3 --yes")
 		d.mustFail("without the database in the anonymous volume", "node drain n2 --move-volumes --yes")
 		d.holds(staysWithFiles, "the database is on n2", d.serversMachine() == d.node(2))
-		d.mustSucceed(d.deployText(rightlyPlacedFile("{}"), "--accept", "empty:shop_db"))
+		d.mustSucceed(d.deployText(rightlyPlacedFile("{}")))
 		d.must("volume move shop_data --node n3 --yes")
 	}},
 	{name: "a misplaced database does not fail over", mirrors: true, managers: 3, run: func(d drilling) {
@@ -74,7 +74,12 @@ var databaseDrills = []drill{
 		home.powerOff()
 		d.sleep(d.ctx, time.Minute)
 		d.mustSay(d.must("why shop_db.1"), "first mount a named volume at "+databaseDir)
-		d.mustSucceed(d.deployText(rightlyPlacedFile(mirrored), "--accept", "empty:shop_db"))
+		d.mustSucceed(d.deployText(rightlyPlacedFile(mirrored), "--detach"))
+		d.sleep(d.ctx, time.Minute)
+		d.holds(staysWithFiles, "no server runs without the copy", !d.anyServerRuns())
+		d.mustSay(d.must("why shop_db.1"), "orch volume forget shop_data")
+		d.must("volume forget shop_data --yes")
+		d.expectRunning("shop_db", "db:1")
 		d.check("it runs on another node", d.anyServerRuns())
 		home.powerOn()
 	}},

@@ -196,6 +196,10 @@ func (d *daemon) volumeFeature() feature.Feature {
 	f.ServeNode = func(mux *rpc.Mux) {
 		serve(mux)
 		rpc.Serve(mux, feature.CallPlaceFiles, r.placeFiles)
+		rpc.Serve(mux, volumesfeature.CallImport, r.importVolume)
+		rpc.Serve(mux, feature.CallMeasureSource, func(context.Context, *api.ImportSource) (*feature.SourceSize, error) {
+			return &feature.SourceSize{}, nil
+		})
 	}
 	return f
 }
@@ -213,6 +217,15 @@ func (r engineClient) placeFiles(ctx context.Context, place *database.Place) (*f
 		return nil
 	})
 	return &found, err
+}
+
+// importVolume only creates the volume: the model keeps no rows in paths or in anonymous volumes.
+func (r engineClient) importVolume(ctx context.Context, req *volumesfeature.ImportRequest) (*api.Empty, error) {
+	defer r.enter()()
+	return &api.Empty{}, r.ask(ctx, "fill "+req.Import.Volume, quick, func() error {
+		r.engine.createVolume(req.Import.Stack, api.Mount{Source: req.Import.Volume})
+		return nil
+	})
 }
 
 // The methods of volumes.Engine.

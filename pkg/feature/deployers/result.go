@@ -24,11 +24,27 @@ func (j *judge) result(changes []api.Change, outcomes []change.Outcome) {
 			j.network(c.Network.Name)
 		case c.File != nil && !c.Delete && !c.File.Class.Hidden() && j.acquires(c.File, after):
 			j.file(c.File.Class, c.File.Name)
+		case c.Record != nil && c.Record.Kind == api.VolumeImports.Name && !c.Delete:
+			j.importedPaths(after, c.Record.ID)
 		case c.Node != nil:
 			j.refuse("change nodes")
 		}
 	}
 	j.lostPeers(after)
+}
+
+// importedPaths needs the grants to read the paths that a volume gets copies of. An admin may have mounted them.
+func (j *judge) importedPaths(after *api.Snapshot, name string) {
+	v, err := api.VolumeImports.Get(after, name)
+	if err != nil {
+		j.refuse("fill the volume %s: %v", name, err)
+		return
+	}
+	for _, s := range v.Sources {
+		if s.Owner == "" {
+			j.nodePath(s.Path, true, "copy the node's path "+s.Path+" into the volume "+name)
+		}
+	}
 }
 
 // acquires reports whether a plan creates a file, or gives it to a stack that can use it. A rollback takes over

@@ -135,3 +135,15 @@ func TestDoctorNamesAStoredPathThatGoesUp(t *testing.T) {
 		t.Errorf("got %q, want %q", facts.PathWarnings, want)
 	}
 }
+
+// An admin may have mounted the path that a deployer replaces with a volume.
+func TestCopyOfAPathNeedsItsGrant(t *testing.T) {
+	copied := &api.VolumeImport{Volume: "shop_data", Sources: []api.ImportSource{{Path: "/srv/keys"}, {Path: "/data", Owner: "shop_web", Subpath: "a"}}}
+	for grant, isAllowed := range map[api.Grant]bool{"path=/srv/other": false, "path=/srv/keys:ro": true, "path=/srv/keys": true} {
+		j := judgeWith(grant)
+		changes, _ := api.VolumeImports.Put(j.snap, copied.Volume, copied)
+		if j.result(changes, nil); (j.err() == nil) != isAllowed {
+			t.Errorf("with %s: %v", grant, j.err())
+		}
+	}
+}

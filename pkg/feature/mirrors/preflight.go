@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/overview"
@@ -79,7 +80,33 @@ func preflight(ctx context.Context, m *feature.Manager, req *api.DeployRequest) 
 	}
 	able := find.ReadyNodes(snap, func(n *api.Node) bool { return n.Info.MayMirror() })
 	answers := feature.AskNodes(ctx, m, callRoom, able, plain, roomTimeout).Nodes
+	addImports(ctx, m, answers, plain.Names, change.Imports(snap, req.Services))
 	return api.Refuse(api.CodeConflict, judgeRoom(snap, needRoom, answers))
+}
+
+// addImports adds the files that the named volumes are about to get to their nodes' answers. These files fill a plain
+// volume first, which takes room too. A node that cannot measure them counts as silent.
+func addImports(ctx context.Context, m *feature.Manager, answers []api.Answer[room], names []string, imports []*api.VolumeImport) {
+	for _, v := range imports {
+		at := slices.IndexFunc(answers, func(a api.Answer[room]) bool { return a.Node == v.Node && a.Answer != nil })
+		if at < 0 || !slices.Contains(names, v.Volume) {
+			continue
+		}
+		size, err := feature.MeasureImport(ctx, m, v)
+		if err != nil {
+			answers[at].Answer = nil
+			continue
+		}
+		answers[at].Answer.addImport(v.Volume, size.Bytes)
+	}
+}
+
+func (r *room) addImport(name string, bytes int64) {
+	if r.Data == nil {
+		r.Data = map[string]int64{}
+	}
+	r.Data[name] = max(r.Data[name], bytes, 1) // the node has the data, however little
+	r.Free -= bytes
 }
 
 // nodeRoom is a node's answer, less what the mirrors that were judged so far take.

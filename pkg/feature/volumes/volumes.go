@@ -1,5 +1,6 @@
 // Package volumes is the feature that protects the data in volumes. It records which nodes have a volume
-// (pkg/volume), refuses changes that would destroy or ignore data, and removes unused anonymous volumes.
+// (pkg/volume), refuses changes that would destroy or ignore data, copies the files of a directory or an anonymous volume
+// into the named volume that replaces it, and removes unused anonymous volumes.
 package volumes
 
 import (
@@ -22,6 +23,8 @@ type Config struct {
 	View func() *api.Snapshot
 	// VolumePath returns the directory with a volume's content. Without it, the node cannot look into directories.
 	VolumePath func(ctx context.Context, name string) (string, error)
+	// Imports is optional. Without it, the node cannot copy files into a volume.
+	Imports ImportEngine
 	// Changed makes the node report its volumes again.
 	Changed func()
 	// MirrorIsMounted reports whether a mirror may be mounted on a volume's directory. It is optional.
@@ -47,7 +50,8 @@ func New(cfg Config) feature.Feature {
 			return append(home.Step(snap), volume.Step(snap, now)...), time.Time{}
 		},
 		Survey:   survey,
-		Problems: databaseProblems,
+		Problems: problems,
+		Explain:  explainImports,
 		ServeManager: func(mux *rpc.Mux, m *feature.Manager) {
 			rpc.Serve(mux, api.CallForgetVolume, func(ctx context.Context, req *api.ForgetVolumeRequest) (*api.ForgetVolumeResponse, error) {
 				return forget(ctx, m, req)
@@ -59,6 +63,11 @@ func New(cfg Config) feature.Feature {
 			paths := newPathFinder()
 			rpc.Serve(mux, feature.CallNetworkPaths, paths.networkPaths)
 			rpc.Serve(mux, callResolvePaths, paths.resolvePaths)
+			if cfg.Imports != nil {
+				imports := importer{cfg, make(chan struct{}, 1)}
+				rpc.Serve(mux, CallImport, imports.fill)
+				rpc.Serve(mux, feature.CallMeasureSource, imports.measure)
+			}
 			if cfg.VolumePath != nil {
 				rpc.Serve(mux, feature.CallPlaceFiles, placeFinder{cfg.VolumePath, make(chan struct{}, 1)}.placeFiles)
 			}
@@ -73,6 +82,7 @@ func lead(ctx context.Context, m *feature.Manager) {
 	var loops sync.WaitGroup
 	loops.Go(func() { sendStamps(ctx, m) })
 	loops.Go(func() { watchPaths(ctx, m) })
+	loops.Go(func() { runImports(ctx, m) })
 	loops.Wait()
 }
 
