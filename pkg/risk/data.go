@@ -15,9 +15,6 @@ import (
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
-// namedVolume is the fix for data that orch can neither mirror nor back up.
-const namedVolume = "keep the data in a named volume"
-
 // lostData is the data that only the lost machine has.
 type lostData struct {
 	*loss
@@ -90,12 +87,12 @@ func (d lostData) risksOf(svc *api.Service, staysDown bool) (risks []api.Risk) {
 	}
 	for _, path := range change.WritablePaths(&svc.Spec) { // for a loss, this is an open question; a reboot can still ask
 		if d.handsOver && !home.IsOfSystem(path) && !slices.Contains(svc.SharedPaths, path) {
-			add(path, riskOf(svc, api.RiskDataLoss, "moves to another node, which may lack its files in "+path, namedVolume))
+			add(path, riskOf(svc, api.RiskDataLoss, "moves to another node, which may lack its files in "+path, overrideFix(svc)))
 		}
 	}
 	for _, t := range d.served[svc.ID] {
 		if targets := string(t.Status.AnonymousData()); t.NodeID == d.node.ID && targets != "" {
-			r := riskOf(svc, api.RiskDataLoss, "loses its data in the anonymous volume "+targets, namedVolume)
+			r := riskOf(svc, api.RiskDataLoss, "loses its data in the anonymous volume "+targets, overrideFix(svc))
 			if r.StaysDown = staysDown && slices.ContainsFunc(d.homes.Written(svc), (*home.Home).IsAnonymous); r.StaysDown {
 				r.Then = svc.Spec.Name + " is down, and its data in the anonymous volume " + targets + " is gone"
 			}
@@ -107,7 +104,7 @@ func (d lostData) risksOf(svc *api.Service, staysDown bool) (risks []api.Risk) {
 
 // lostPath describes the loss of a node's directory.
 func lostPath(svc *api.Service, path string, staysDown bool) *api.Risk {
-	r := riskOf(svc, api.RiskDataLoss, "loses its data in the node's path "+path, namedVolume)
+	r := riskOf(svc, api.RiskDataLoss, "loses its data in the node's path "+path, overrideFix(svc))
 	if r.StaysDown = staysDown; staysDown {
 		r.Then = svc.Spec.Name + " is down, and its data in the node's path " + path + " is gone"
 	}

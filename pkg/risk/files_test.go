@@ -154,6 +154,8 @@ func TestMisplacedDatabases(t *testing.T) {
 			fix := "mount " + source + " at " + tt.right
 			if isVolume {
 				fix = "mount blog_db at " + tt.right
+			} else if !endsWithContainer {
+				fix = "mount a named volume at " + tt.right
 			}
 			problems := database.Read(c.Snapshot, nil).Problems()
 			if len(problems) != 1 || problems[0].Code != api.ProblemDatabaseMisplaced || !strings.HasPrefix(problems[0].Do, fix+",") {
@@ -162,7 +164,14 @@ func TestMisplacedDatabases(t *testing.T) {
 			if lost := c.lostData(); len(lost) != 1 || !strings.Contains(lost[0], "| "+fix+":") {
 				t.Errorf("want one row with %q: %q", fix, lost)
 			}
-			compare(t, nil, protection(c.deploy(file, c.override(risk.MirrorOffer{Size: 2 << 30}))))
+			protected := protection(c.deploy(file, c.override(risk.MirrorOffer{Size: 2 << 30})))
+			if !isVolume && !endsWithContainer { // the file has given the anonymous volume a name
+				c.runImage(tt.image, tt.dir)
+				compare(t, nil, database.Read(c.Snapshot, nil).Problems())
+				compare(t, nil, c.lostData())
+				return
+			}
+			compare(t, nil, protected)
 
 			if isVolume { // as an earlier safe.yaml has it
 				c.deploy(file, mirror)
@@ -197,13 +206,15 @@ func TestMisplacedDatabases(t *testing.T) {
 // A database without a mount for its files is not meant to last. Its anonymous volume is a risk, but no problem.
 func TestDatabaseWithoutVolume(t *testing.T) {
 	c := newCluster(t, 3, 0)
-	c.deploy(fileOf(public.MongoDB, "'/srv/init.js:/docker-entrypoint-initdb.d/init.js'", ""))
+	file := fileOf(public.MongoDB, "'/srv/init.js:/docker-entrypoint-initdb.d/init.js'", "")
+	c.deploy(file)
 	c.runImage(public.MongoDB, public.MongoDB.DataDir)
-	compare(t, []string{"blog_db loses its data in the anonymous volume /data/db | keep the data in a named volume"}, c.lostData())
+	compare(t, []string{"blog_db loses its data in the anonymous volume /data/db | `orch risks blog --compose`"}, c.lostData())
 	compare(t, nil, database.Read(c.Snapshot, nil).Problems())
-	if safe := c.override(risk.MirrorOffer{}); !strings.Contains(safe, "# This file cannot protect all data.") {
-		t.Errorf("the file is silent on the database:\n%s", safe)
-	}
+	project := c.deploy(file, c.override(risk.MirrorOffer{Size: 2 << 30}))
+	compare(t, []string{"blog_db: /srv/init.js at /docker-entrypoint-initdb.d/init.js", "blog_db: blog_db at /data/db"}, mountsOf(project))
+	c.runImage(public.MongoDB, public.MongoDB.DataDir)
+	compare(t, nil, c.lostData())
 }
 
 // A volume that has never had files has nothing to lose, although its backups are empty.

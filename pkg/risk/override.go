@@ -87,8 +87,9 @@ type override struct {
 }
 
 // Override returns a compose file that mends the risks of a stack, as far as a file can. It repeats what an earlier
-// such file has set, so it can replace that file. report must be that of the stack.
-func Override(in Input, stack string, offers map[string]MirrorOffer, report *api.RiskReport) string {
+// such file has set, so it can replace that file. The conversion and the report must be those of the stack.
+func Override(in Input, stack string, converted Conversion, offers map[string]MirrorOffer, report *api.RiskReport) string {
+	in.Snapshot = converted.Snapshot
 	o := override{in, stack, offers, volume.Read(in.Snapshot)}
 	file := yamlLines{
 		"# Protects the stack " + stack + " against the loss of a machine. Save it as safe.yaml,",
@@ -97,10 +98,11 @@ func Override(in Input, stack string, offers map[string]MirrorOffer, report *api
 		"#   orch deploy -c YOUR_FILE -c safe.yaml " + stack,
 		"",
 	}
-	for _, r := range overview.OpenRisks(report) {
-		if r.Kind == api.RiskDataLoss && r.Fix == namedVolume {
-			file.comment("This file cannot protect all data. If %s is lost, %s. First %s.", r.IfLost, r.Then, r.Fix)
-		}
+	for _, why := range converted.left {
+		file.comment("This file cannot protect all data. %s.", why)
+	}
+	if services := o.services(); len(services) > 0 {
+		file.nest("services", services)
 	}
 	var volumes yamlLines
 	for _, v := range volumesOf(in.Snapshot, stack) {
@@ -122,18 +124,19 @@ func (o override) volume(v *stackVolume) (lines yamlLines) {
 		return lines
 	}
 	settings := slices.Concat(o.mirror(v), o.backup(v))
-	if !settings.hasKeys() {
+	if !settings.hasKeys() && !o.replacesFiles(name) {
 		return settings
 	}
-	settings = append(o.doubts(v), settings...)
-	var entry yamlLines
-	key, hasUsualName := strings.CutPrefix(name, o.stack+"_")
-	if !hasUsualName || !plainWord.MatchString(key) {
-		// The cluster does not know this volume's key. A second key with the same name means the same volume.
-		key = "safe-" + notInKey.ReplaceAllString(name, "-")
+	entry := o.origin(name)
+	key, needsName := o.volumeKey(name)
+	if needsName {
 		entry.set("name", name)
 	}
-	entry.nest("x-orch", settings)
+	if settings.hasKeys() {
+		entry.nest("x-orch", append(o.doubts(v), settings...))
+	} else {
+		entry = append(entry, settings...)
+	}
 	lines.nest(key, entry)
 	return lines
 }

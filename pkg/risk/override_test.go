@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/compose"
 	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/risk"
@@ -12,10 +13,11 @@ import (
 
 func (c *cluster) override(offer risk.MirrorOffer) string {
 	offers := map[string]risk.MirrorOffer{}
-	for _, name := range risk.Unmirrored(c.Snapshot, "blog") {
+	converted := risk.Convert(c.Snapshot, "blog", func(v *api.VolumeImport) (bool, error) { return strings.HasSuffix(v.Sources[0].Path, ".db"), nil })
+	for _, name := range risk.Unmirrored(converted.Snapshot, "blog") {
 		offers[name] = offer
 	}
-	return risk.Override(c.Input, "blog", offers, c.forecast())
+	return risk.Override(c.Input, "blog", converted, offers, c.forecast())
 }
 
 // protection describes the mirrors, the backups and the further replicas of a project.

@@ -70,7 +70,7 @@ func TestForecast(t *testing.T) {
 			"n1 | restart | blog_web is down until it has started on n2",
 		}},
 		"a database in a node's path": {file: "services: {db: {image: mariadb, volumes: ['/srv/db:/var/lib/mysql']}}", want: []string{
-			"n1 | data-loss | blog_db is down, and its data in the node's path /srv/db is gone | keep the data in a named volume",
+			"n1 | data-loss | blog_db is down, and its data in the node's path /srv/db is gone | `orch risks blog --compose`",
 		}},
 		"a file server on a node": {
 			file: "services: {web: {image: web, volumes: ['files:/f'], deploy: {replicas: 2}}}\nvolumes: {files: {driver_opts: {type: nfs, o: addr=192.0.2.3, device: ':/f'}}}",
@@ -240,7 +240,7 @@ func TestRebootNamesTheFilesThatStay(t *testing.T) {
 	c := newCluster(t, 3, 0)
 	c.deploy("services: {web: {image: web, volumes: ['/srv/data:/data']}}")
 	compare(t, []string{
-		"n1 | data-loss | blog_web moves to another node, which may lack its files in /srv/data | keep the data in a named volume",
+		"n1 | data-loss | blog_web moves to another node, which may lack its files in /srv/data | `orch risks blog --compose`",
 		"n1 | restart | blog_web is down until it has started on n2",
 	}, rows(risk.OfReboot(c.Input, "n1")))
 }

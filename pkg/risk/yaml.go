@@ -36,6 +36,9 @@ func (y *yamlLines) nest(key string, mapping yamlLines) {
 	}
 }
 
+// inOneLine returns the lines of a mapping without comments in the flow style.
+func (y *yamlLines) inOneLine() string { return "{" + strings.Join(*y, ", ") + "}" }
+
 func (y *yamlLines) hasKeys() bool {
 	return slices.ContainsFunc(*y, func(line string) bool { return !strings.HasPrefix(line, "#") })
 }

@@ -27,7 +27,7 @@ type Config struct {
 	Addresses func(*api.Snapshot, time.Time) ([]api.AddressEntry, error)
 	// Stores and OfferMirrors may ask the nodes.
 	Stores       func(context.Context, *feature.Manager) []risk.Store
-	OfferMirrors func(ctx context.Context, m *feature.Manager, stack string, volumes []string) map[string]risk.MirrorOffer
+	OfferMirrors func(ctx context.Context, m *feature.Manager, snap *api.Snapshot, stack string, volumes []string) map[string]risk.MirrorOffer
 	// Targets reports whether a target gets messages, and whether one gets heartbeats.
 	Targets func(*api.Snapshot) (messages, heartbeats bool)
 }
@@ -111,8 +111,12 @@ func (f *Forecaster) override(ctx context.Context, m *feature.Manager, stack str
 		return nil, err
 	}
 	in := f.answers.Load().addTo(f.Input(m))
-	offers := f.OfferMirrors(ctx, m, stack, risk.Unmirrored(in.Snapshot, stack))
-	return &api.RiskOverride{YAML: risk.Override(in, stack, offers, report)}, nil
+	converted := risk.Convert(in.Snapshot, stack, func(v *api.VolumeImport) (bool, error) {
+		size, err := feature.MeasureImport(ctx, m, v)
+		return size.IsFile, err
+	})
+	offers := f.OfferMirrors(ctx, m, converted.Snapshot, stack, risk.Unmirrored(converted.Snapshot, stack))
+	return &api.RiskOverride{YAML: risk.Override(in, stack, converted, offers, report)}, nil
 }
 
 // scrapeTimeout is how long a scrape waits for a glance. After that, it gets the previous one.
