@@ -209,7 +209,7 @@ func TestDatabaseWithoutVolume(t *testing.T) {
 	file := fileOf(public.MongoDB, "'/srv/init.js:/docker-entrypoint-initdb.d/init.js'", "")
 	c.deploy(file)
 	c.runImage(public.MongoDB, public.MongoDB.DataDir)
-	compare(t, []string{"blog_db loses its data in the anonymous volume /data/db | `orch risks blog --compose`"}, c.lostData())
+	compare(t, []string{"blog_db is down, and its data in the anonymous volume /data/db is gone | `orch risks blog --compose`"}, c.lostData())
 	compare(t, nil, database.Read(c.Snapshot, nil).Problems())
 	project := c.deploy(file, c.override(risk.MirrorOffer{Size: 2 << 30}))
 	compare(t, []string{"blog_db: /srv/init.js at /docker-entrypoint-initdb.d/init.js", "blog_db: blog_db at /data/db"}, mountsOf(project))

@@ -177,7 +177,7 @@ func TestForecastWithoutQuorum(t *testing.T) {
 
 func TestOpenQuestions(t *testing.T) {
 	c := newCluster(t, 3, 0)
-	c.deploy("services: {web: {image: web, volumes: ['/srv/www:/www', '/etc/localtime:/etc/localtime:ro']}}")
+	c.deploy("services: {web: {image: web, volumes: ['/srv/www:/www:ro', '/srv/own:/own', '/etc/localtime:/etc/localtime:ro']}}")
 	c.Stores[0].Unsure = true
 	ofStore := api.OpenQuestion{Text: "which machine has the files of the store offsite"}
 	compare(t, []api.OpenQuestion{ofStore, {Stack: "blog", Text: "whether blog_web finds the same files in /srv/www on another node"}}, c.forecast().Unknown)
@@ -239,6 +239,10 @@ func TestRebootOfTheLastSuitableNode(t *testing.T) {
 func TestRebootNamesTheFilesThatStay(t *testing.T) {
 	c := newCluster(t, 3, 0)
 	c.deploy("services: {web: {image: web, volumes: ['/srv/data:/data']}}")
+	compare(t, []string{"n1 | outage | blog_web stays down: it waits for the node with its files in /srv/data | keep them in a mirrored volume"}, rows(risk.OfReboot(c.Input, "n1")))
+
+	c = newCluster(t, 3, 0)
+	c.deploy("services: {web: {image: web, volumes: ['/srv/data:/data'], deploy: {labels: [orch.writers=many]}}}")
 	compare(t, []string{
 		"n1 | data-loss | blog_web moves to another node, which may lack its files in /srv/data | `orch risks blog --compose`",
 		"n1 | restart | blog_web is down until it has started on n2",
