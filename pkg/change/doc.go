@@ -9,6 +9,7 @@
 //	databases.go     keeps two database servers off one directory; singleton.go makes a server on a shared one a singleton
 //	guards.go        lists the protections whose loss is a lapse; guard_lapses.go and guard_routes.go find the losses
 //	new_ports.go     finds the new ports that pass a firewall, or open a database
+//	imports.go       copies files into the volume that replaces their directory; import_sources.go finds them
 //	uses.go          protects the secrets, configs and networks that services start to use
 //	credentials.go   decides which registry credentials a service keeps
 //	timestamps.go    sets the creation and update times

@@ -116,6 +116,9 @@ func TestDeployCopiesFilesIntoANewVolume(t *testing.T) {
 				if text := strings.Join(plan.Warnings, "\n"); !strings.Contains(text, "volume shop_data gets a copy of ") || strings.Contains(text, "without it") {
 					t.Errorf("the plan says: %s", text)
 				}
+				if len(api.AdditionsStoredBy(deploy.Changes)) == 0 {
+					t.Error("nodes of the last release would not refuse the deploy")
+				}
 				c.commit(deploy.Changes...)
 				if diff := cmp.Diff(tt.want, imports(c.snap())); diff != "" {
 					t.Fatalf("(-want +got):\n%s", diff)

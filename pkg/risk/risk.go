@@ -12,7 +12,8 @@
 //	accept.go     the risks that users have accepted
 //	report.go     merges, selects and sums up risks
 //	reboots.go    the same forecast for machines that hand over first
-//	override.go   the compose file that protects a stack
+//	override.go   the compose file that protects a stack; override_mounts.go has its mounts
+//	convert.go    the named volumes that this file gives to directories and anonymous volumes
 package risk
 
 import (

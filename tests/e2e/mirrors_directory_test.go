@@ -26,14 +26,14 @@ func TestMirrorDirectory(t *testing.T) {
 	d.do(t, nil, deploy...)
 	d.sql(t, "CREATE TABLE t AS SELECT 4711 AS n")
 
-	protect := func(want string) {
+	protect := func(inFile, want string) {
 		t.Helper()
-		file := d.do(t, []string{"source: db-", "copies: 2", "dump: postgres"}, "risks", "up", "--compose")
+		file := d.do(t, []string{"source: db-", "copies: 2", "backup:", inFile}, "risks", "up", "--compose")
 		mustDo(t, os.WriteFile(safe, []byte(offeredSize.ReplaceAllString(file, "size: 500m")), 0o644))
 		d.do(t, []string{want}, append(deploy, "-c", safe)...)
 	}
-	protect("gets a copy of " + data)
-	protect("up_db: unchanged")
+	protect("MiB are copied", "gets a copy of " + data)
+	protect("has replaced "+data, "up_db: unchanged")
 	d.fail(t, []string{"--accept stale:up_db"}, deploy...)
 	if _, err := os.Stat(filepath.Join(data, "PG_VERSION")); err != nil {
 		t.Errorf("the old files are gone: %v", err)

@@ -73,3 +73,17 @@ func TestBackupWaitsForATaskThatHasWaitedForItsMirror(t *testing.T) {
 		t.Errorf("the backup waits for %q", got)
 	}
 }
+
+// The backup would be empty, or fail for lack of the volume.
+func TestBackupWaitsForTheFilesOfANewVolume(t *testing.T) {
+	c := newCluster(t, "services: {app: {image: app, volumes: ['/srv/app:/data']}}")
+	c.must(c.deploy("services: {app: {image: app, volumes: ['data:/data']}}\nvolumes: {data: {x-orch: {backup: {to: offsite}}}}"))
+	catalog := newCatalog(c.snap())
+	group := catalog.copies["shop_data"]
+	if got := catalog.obstacle(group, c.now.Add(time.Hour)); !strings.Contains(got, "the copy of /srv/app on n1") {
+		t.Errorf("the backup waits for %q", got)
+	}
+	if err := checkUndisturbed(c.snap(), group); !errors.Is(err, errInterrupted) {
+		t.Errorf("a running backup ends with: %v", err)
+	}
+}

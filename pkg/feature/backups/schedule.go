@@ -173,6 +173,9 @@ func (c *catalog) obstacle(group []*volumeCopy, now time.Time) string {
 		if t := c.records.Transfer(one.volume); t != nil {
 			return "the " + volume.Describe(t) + " has not ended"
 		}
+		if v := volume.ImportOf(c.snap, one.volume); v != nil {
+			return v.String() + " has not ended"
+		}
 		if change := mirrorChange(c.snap, c.records.Mirror(one.volume)); change != "" {
 			return change
 		}

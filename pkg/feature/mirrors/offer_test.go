@@ -1,8 +1,10 @@
 package mirrors
 
 import (
+	"strings"
 	"testing"
 
+	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
@@ -25,6 +27,23 @@ func TestChooseSize(t *testing.T) {
 		size, fits := chooseSize(tt.data, tt.free, tt.mirrors)
 		if fits != (tt.want > 0) || fits && (size != tt.want || volume.MirrorCapacity(size) < tt.data) {
 			t.Errorf("%+v: %d MiB, fits: %t", tt, size/mib, fits)
+		}
+	}
+}
+
+// The files of a directory must fit into the mirror, and fill a plain volume beside it first.
+func TestRoomCountsTheFilesOfADirectory(t *testing.T) {
+	const gib = 1 << 30
+	for bytes, want := range map[int64]string{gib: "", 3 * gib: "a lacks 1.0 GiB", 5 * gib: "has 5.0 GiB of data on a"} {
+		answers := []api.Answer[room]{
+			{Node: "a", Hostname: "a", Answer: &room{Free: 6 * gib}},
+			{Node: "b", Hostname: "b", Answer: &room{Free: 50 * gib}},
+			{Node: "c", Hostname: "c", Answer: &room{Free: 50 * gib}},
+		}
+		answers[0].Answer.addImport("new", bytes)
+		got := strings.Join(judgeRoom(newWorld(t).snap, []api.MirrorSpec{{Volume: "new", Size: 4 * gib}}, answers), "\n")
+		if !strings.Contains(got, want) || (got == "") != (want == "") {
+			t.Errorf("with %d GiB: %q, want %q", bytes/gib, got, want)
 		}
 	}
 }
