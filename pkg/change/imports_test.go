@@ -15,7 +15,7 @@ import (
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
-func mounting(name, mounts string, keys ...string) string {
+func withMounts(name, mounts string, keys ...string) string {
 	return name + ": {" + strings.Join(append(keys, "image: "+name, "volumes: ["+mounts+"]"), ", ") + "}"
 }
 
@@ -78,24 +78,24 @@ func TestDeployCopiesFilesIntoANewVolume(t *testing.T) {
 	}{
 		"a database": {[]string{pg("/srv/db", onN2)}, []string{pg("data")}, 1, []string{"/srv/db on n2 to shop_data/"}},
 		"two directories": {
-			[]string{mounting("web", "/srv/a:/a, /srv/b:/b", onN2)}, []string{mounting("web", "data:/a, other:/b")}, 1,
+			[]string{withMounts("web", "/srv/a:/a, /srv/b:/b", onN2)}, []string{withMounts("web", "data:/a, other:/b")}, 1,
 			[]string{"/srv/a on n2 to shop_data/", "/srv/b on n2 to shop_other/"},
 		},
 		"two directories in one volume": {
-			[]string{mounting("web", "/srv/a:/a, /srv/b:/b", onN2)}, []string{mounting("web", subpathOfData("a", "/a")+", "+subpathOfData("b", "/b"))}, 1,
+			[]string{withMounts("web", "/srv/a:/a, /srv/b:/b", onN2)}, []string{withMounts("web", subpathOfData("a", "/a")+", "+subpathOfData("b", "/b"))}, 1,
 			[]string{"/srv/a on n2 to shop_data/a", "/srv/b on n2 to shop_data/b"},
 		},
 		"a nested directory, and a reader": {
-			[]string{mounting("web", "/srv/a:/a", onN2), mounting("thumbs", "/srv/a/img:/img", onN2), mounting("proxy", "'/srv/a:/www:ro'", onN2)},
-			[]string{mounting("web", "data:/a"), mounting("thumbs", subpathOfData("img", "/img")), mounting("proxy", "'data:/www:ro'")}, 3,
+			[]string{withMounts("web", "/srv/a:/a", onN2), withMounts("thumbs", "/srv/a/img:/img", onN2), withMounts("proxy", "'/srv/a:/www:ro'", onN2)},
+			[]string{withMounts("web", "data:/a"), withMounts("thumbs", subpathOfData("img", "/img")), withMounts("proxy", "'data:/www:ro'")}, 3,
 			[]string{"/srv/a on n2 to shop_data/"},
 		},
 		"replicas": {
-			[]string{mounting("web", "/srv/a:/a", "deploy: {replicas: 3, placement: {constraints: [node.hostname==n2]}}")},
-			[]string{mounting("web", "data:/a", "deploy: {replicas: 3}")}, 3, []string{"/srv/a on n2 to shop_data/"},
+			[]string{withMounts("web", "/srv/a:/a", "deploy: {replicas: 3, placement: {constraints: [node.hostname==n2]}}")},
+			[]string{withMounts("web", "data:/a", "deploy: {replicas: 3}")}, 3, []string{"/srv/a on n2 to shop_data/"},
 		},
 		"an anonymous volume": {
-			[]string{mounting("web", "/data", onN2)}, []string{mounting("web", "data:/data")}, 1,
+			[]string{withMounts("web", "/data", onN2)}, []string{withMounts("web", "data:/data")}, 1,
 			[]string{"the anonymous volume at /data on n2 to shop_data/"},
 		},
 	} {
@@ -145,7 +145,7 @@ func TestDeployCopiesNothing(t *testing.T) {
 	}{
 		"the volume has files": {pg("/srv/db"), pg("data"), database.Contents{{Volume: "shop_data"}: true}, nil},
 		"a file server":        {pg("/srv/db", onN2), pg("nfs", onN2), nil, []api.LapseID{"empty:shop_db"}},
-		"a read-only path":     {mounting("web", "'/srv/a:/a:ro'"), mounting("web", "'data:/a:ro'"), nil, nil},
+		"a read-only path":     {withMounts("web", "'/srv/a:/a:ro'"), withMounts("web", "'data:/a:ro'"), nil, nil},
 		"several nodes": {
 			db("postgres:17", "/srv/db:"+pgData, "deploy: {replicas: 2}"), pg("data", "deploy: {replicas: 2}"), nil,
 			[]api.LapseID{"split:shop_data", "empty:shop_db"},
@@ -180,9 +180,9 @@ func TestCopyHidesNoOtherLapse(t *testing.T) {
 	c.wantAccept(c.file(shop(pg("data", "environment: [PGDATA="+pgData+"/new]"))), "empty:shop_db")
 
 	c = newCluster(t, 2, 1)
-	reader := mounting("proxy", "'/srv/a:/www:ro'", onN2)
-	c.do(c.file(shop(mounting("web", "/srv/a:/a", onN2) + ", " + reader)))
-	c.wantAccept(c.file(shop(mounting("web", "data:/a")+", "+reader)), "split:shop_data")
+	reader := withMounts("proxy", "'/srv/a:/www:ro'", onN2)
+	c.do(c.file(shop(withMounts("web", "/srv/a:/a", onN2) + ", " + reader)))
+	c.wantAccept(c.file(shop(withMounts("web", "data:/a")+", "+reader)), "split:shop_data")
 }
 
 // awaitCopy returns a cluster whose database waits for the copy of /srv/db on n1.
@@ -290,7 +290,7 @@ func TestFailedUpdateDoesNotReturnToOldFiles(t *testing.T) {
 // An update on hold repeats old tasks. After the copy, their writes would be lost.
 func TestNoOldTaskReturnsAfterTheCopy(t *testing.T) {
 	file := func(db, web string) string {
-		return shop(pg(db, onN2) + ", " + mounting("web", web+":/up", onN2, "depends_on: [db]"))
+		return shop(pg(db, onN2) + ", " + withMounts("web", web+":/up", onN2, "depends_on: [db]"))
 	}
 	for seed := range uint64(10) {
 		c := newCluster(t, 2, seed)
