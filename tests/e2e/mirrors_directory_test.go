@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -26,21 +27,33 @@ func TestMirrorDirectory(t *testing.T) {
 	d.do(t, nil, deploy...)
 	d.sql(t, "CREATE TABLE t AS SELECT 4711 AS n")
 
-	protect := func(inFile, want string) {
+	printFile := func(want string) {
 		t.Helper()
-		file := d.do(t, []string{"source: db-", "copies: 2", "backup:", inFile}, "risks", "up", "--compose")
+		file := d.do(t, []string{"source: db-", "copies: 2", "backup:", want}, "risks", "up", "--compose")
 		mustDo(t, os.WriteFile(safe, []byte(offeredSize.ReplaceAllString(file, "size: 500m")), 0o644))
-		d.do(t, []string{want}, append(deploy, "-c", safe)...)
 	}
-	protect("MiB are copied", "gets a copy of " + data)
-	protect("has replaced "+data, "up_db: unchanged")
+	home, volume := nodesOf(d.mustServe(t, "up_db"))[0], "up_db-"+filepath.Base(data)
+	printFile("MiB are copied")
+	d.do(t, []string{"gets a copy of " + data}, append(deploy, "-c", safe, "--detach")...)
+	await(t, patience, "the copy has begun", func() error {
+		if d.inEngine(t)[home+"/"+volume] == "" {
+			return errors.New("the node has no volume yet")
+		}
+		return nil
+	})
+	d.kill(t, home) // a power cut at any step must do no harm
+	d.start(t, home)
+	d.do(t, []string{"everything runs"}, append(deploy, "-c", safe)...)
+
+	printFile("has replaced " + data)
+	d.do(t, []string{"up_db: unchanged"}, append(deploy, "-c", safe)...)
 	d.fail(t, []string{"--accept stale:up_db"}, deploy...)
 	if _, err := os.Stat(filepath.Join(data, "PG_VERSION")); err != nil {
 		t.Errorf("the old files are gone: %v", err)
 	}
 
 	mustDo(t, os.RemoveAll(data))
-	primary, _ := d.awaitMirrors(t, "n1", "up_db-"+filepath.Base(data))
+	primary, _ := d.awaitMirrors(t, "n1", volume)
 	d.kill(t, primary)
 	d.awaitDown(t, primary)
 	d.awaitDatabase(t)
