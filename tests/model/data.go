@@ -124,6 +124,9 @@ func (w *world) openVolumes(c *container) {
 	if placed.state == nil || t.Spec.Attended != nil || strings.HasPrefix(t.ServiceName, api.ScratchPrefix) {
 		return
 	}
+	if m := dataMountOf(c); m != nil && m.Source == "" { // a misplaced database leaves its volume empty, as its node reports
+		return
+	}
 	svc := placed.state.Services[t.ServiceID]
 	for _, mount := range t.Spec.Mounts {
 		content := c.machine.engine.contentOf(mount.Source)

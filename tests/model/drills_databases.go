@@ -78,7 +78,7 @@ var databaseDrills = []drill{
 		d.sleep(d.ctx, time.Minute)
 		d.holds(staysWithFiles, "no server runs without the copy", !d.anyServerRuns())
 		d.mustSay(d.must("why shop_db.1"), "orch volume forget shop_data")
-		d.must("volume forget shop_data --yes")
+		d.must("volume forget shop_data")
 		d.expectRunning("shop_db", "db:1")
 		d.check("it runs on another node", d.anyServerRuns())
 		home.powerOn()
