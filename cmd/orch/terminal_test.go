@@ -177,7 +177,7 @@ func TestProgressSteersAlone(t *testing.T) {
 	})
 	host := "unix://" + clitest.ServeLocal(t, mux)
 	t.Chdir(t.TempDir())
-	if err := os.WriteFile("compose.yaml", []byte("services: {web: {image: i}}"), 0o600); err != nil {
+	if err := os.WriteFile("compose.yaml", []byte("services: {web: {image: i, restart: always}}"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	shown, tty := clitest.OpenTerminal(t)

@@ -77,6 +77,7 @@ func TestConsequences(t *testing.T) {
 			deploy("db: {image: 'db:1', volumes: ['/srv/db:/data', '/etc/db:/etc/db:ro', '/run/docker.sock:/run/docker.sock'], " + first + "}"), []string{
 				"1 start shop_db.1 on n2",
 				"2 stop shop_db.1 on n1",
+				"volume /srv/db on n2: reused",
 				"service shop_db is updated start-first: the old and the new task can write to /srv/db at the same time, which destroys a database",
 			}},
 		{"a dependency is updated first", []string{db, web}, deploy("db: {image: 'db:2', volumes: ['data:/data']}", "web: {image: 'web:2', depends_on: [db]}"), []string{

@@ -23,7 +23,7 @@ type disks struct {
 	paths map[api.NodeID]map[string]bool
 }
 
-func newDisks(t *testing.T) *disks {
+func newDisks(t testing.TB) *disks {
 	d := &disks{newCluster(t, 3, 1), map[api.NodeID]map[string]bool{"n1": {}, "n2": {}, "n3": {}}}
 	for id := range d.paths {
 		d.changeNode(id, func(n *api.Node) { n.Info.Protocol = api.ThisProtocol })

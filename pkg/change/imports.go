@@ -6,6 +6,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/database"
+	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/home"
 	"github.com/orch-dev/orch/pkg/volume"
 )
@@ -63,12 +64,13 @@ func (p *Plan) mayFill(v *api.VolumeImport) bool {
 	return volume.Read(p.after).MayImport(v.Volume, v.Node)
 }
 
-// otherWriters returns the further services that write to the sources of an import, or to a directory above them.
+// otherWriters returns the further services of an import's stack that write to its sources, or to a directory above them.
+// A deploy stops no service of another stack: LeftOnSources finds those that share the files.
 func otherWriters(snap *api.Snapshot, v *api.VolumeImport) (ids []api.ServiceID) {
 	writes := func(m *api.Mount) bool {
 		return slices.ContainsFunc(v.Sources, func(s api.ImportSource) bool { return overlaps(s, api.ImportSource{Path: m.Source}) })
 	}
-	for _, svc := range api.Sorted(snap.Services) {
+	for _, svc := range find.Services(snap, v.Stack) {
 		if !slices.Contains(v.Services, svc.ID) && slices.ContainsFunc(home.DataDirectories(snap, svc), writes) {
 			ids = append(ids, svc.ID)
 		}

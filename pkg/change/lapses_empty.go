@@ -9,6 +9,7 @@ import (
 	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/home"
+	"github.com/orch-dev/orch/pkg/volume"
 )
 
 // findEmptyPlaces finds the services that go on, and get an empty place where they had files.
@@ -59,6 +60,9 @@ func (p *Plan) findRemovedDatabases() {
 // volume count as filled. A path of the node does not: it may as well be a socket or a file of settings.
 func (p *Plan) leavesFiles(move Move) bool {
 	if move.From == (database.Place{}) { // a database outside any named volume
+		return true
+	}
+	if volume.ImportOf(p.in.Snapshot, move.From.Volume) != nil { // it has yet to get its files
 		return true
 	}
 	if has, known := p.survey.Left[move.From]; known {

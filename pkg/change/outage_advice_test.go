@@ -26,7 +26,7 @@ func TestAdviceOfADrain(t *testing.T) {
 		"a singleton":                  {[]string{"db: {image: web, x-orch: {singleton: true}}"}, ""},
 		"a database on a share":        {[]string{postgres("db", "nfs", "x-orch: {singleton: false}")}, ""},
 		"a database in a shared path":  {[]string{postgres("db", "/mnt/db", "x-orch: {singleton: false}")}, ""},
-		"a file of SQLite":             {[]string{"db: {image: web, volumes: ['/srv/app.db:/app.db']}"}, ""},
+		"a file of SQLite":             {[]string{"db: {image: web, volumes: ['/mnt/db:/app.db']}"}, ""},
 		"another program on a share":   {[]string{"db: {image: redis, volumes: ['nfs:/data']}"}, ""},
 		"both replicas on the node":    {[]string{"db: {image: web, deploy: {replicas: 2, update_config: {parallelism: 0}}}"}, order},
 		"no node for a second replica": {[]string{"db: {image: web, deploy: {update_config: {parallelism: 0}}}"}, order},

@@ -49,7 +49,7 @@ func (c *converter) splitRelative(source string) (base, rest string) {
 // deployedBase returns the base of splitRelative for the deployed mount with the same target, if its rest is the same.
 // A service under a new name has that of a service which the file no longer defines.
 func (c *converter) deployedBase(service string, v types.ServiceVolumeConfig) (base string, found bool) {
-	_, rest := c.splitRelative(v.Source)
+	present, rest := c.splitRelative(v.Source)
 	for _, svc := range c.deployedServices() {
 		_, isDefined := c.model.Services[svc.Spec.Alias]
 		if svc.Stack != c.stack || isDefined && svc.Spec.Alias != service {
@@ -57,7 +57,8 @@ func (c *converter) deployedBase(service string, v types.ServiceVolumeConfig) (b
 		}
 		for _, m := range svc.Spec.Task.Mounts {
 			earlier, hasRest := strings.CutSuffix(path.Clean(m.Source), rest)
-			if m.Type == api.MountBind && path.Clean(m.Target) == path.Clean(v.Target) && hasRest && (!found || isDefined) {
+			isEdited := strings.HasPrefix(earlier, present+"/") // as from ./old/data to ./data
+			if m.Type == api.MountBind && path.Clean(m.Target) == path.Clean(v.Target) && hasRest && !isEdited && (!found || isDefined) {
 				base, found = "/"+earlier, true
 			}
 		}

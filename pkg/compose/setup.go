@@ -6,6 +6,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/database"
 )
 
 // setUpScripts gives a restart condition to the services that may be set-up scripts. In a file that uses the key
@@ -51,11 +52,11 @@ func (c *converter) hasRestartPolicy(spec *api.ServiceSpec, in types.ServiceConf
 	return isStated || c.awaited[spec.Alias] || spec.Mode.Job() || spec.OnAddressChange != nil
 }
 
-// serves reports whether a service has a port, a route or a health check. The check may be its image's, if another
+// serves reports whether a service has a port, a route or a health check, or is a database. The check may be its image's, if another
 // service waits for it.
 func (c *converter) serves(spec *api.ServiceSpec) bool {
 	isChecked := spec.Task.Health != nil && !spec.Task.Health.Disabled()
-	return isChecked || c.awaitedHealthy[spec.Alias] || len(spec.Ports)+len(spec.Expose)+len(spec.HTTP) > 0
+	return isChecked || c.awaitedHealthy[spec.Alias] || database.IsServer(spec) || len(spec.Ports)+len(spec.Expose)+len(spec.HTTP) > 0
 }
 
 // deployedSpecs returns the stack's specs as of the last deploy, without changes by hand, by full name.

@@ -53,8 +53,8 @@ func TestBinds(t *testing.T) {
 	}
 }
 
-// The leader asks the nodes, and lets a task create what its file allows.
-func TestBindsAreCreated(t *testing.T) {
+// The leader asks the nodes, and tells the directories that a file lets it create from other paths.
+func TestBindsToCreate(t *testing.T) {
 	t.Parallel()
 	g := newGroup(t, 3)
 	deploy := func(source string, may ...string) error {
@@ -69,7 +69,8 @@ func TestBindsAreCreated(t *testing.T) {
 			t.Errorf("%s: %v", source, err)
 		}
 	}
-	if err := deploy("/new", "/new"); err != nil {
-		t.Error(err)
+	// These nodes report no version, so none of them counts as able to create it.
+	if err := deploy("/new", "/new"); err == nil || !strings.Contains(err.Error(), "after which orch creates it") {
+		t.Errorf("a directory that orch may create: %v", err)
 	}
 }

@@ -17,7 +17,7 @@ func PlanDeparture(snap *api.Snapshot, node *api.Node, fate api.VolumeFate) ([]a
 	leaves := func(id api.NodeID) bool { return id == node.ID }
 	changes, err := volume.PlanDeparture(snap, node, fate)
 	if fate == api.VolumesAbandoned {
-		return append(Read(snap).planAbandon(leaves), changes...), err
+		return append(Read(snap).planAbandon(on(leaves)), changes...), err
 	}
 	lost := LostWith(snap, leaves)
 	if len(lost) == 0 || fate != api.VolumesKept {
@@ -32,19 +32,24 @@ func PlanDeparture(snap *api.Snapshot, node *api.Node, fate api.VolumeFate) ([]a
 
 // PlanAbandon gives up all data on the selected nodes.
 func PlanAbandon(snap *api.Snapshot, gone func(api.NodeID) bool) []api.Change {
-	return append(Read(snap).planAbandon(gone), volume.PlanAbandon(snap, gone)...)
+	return append(Read(snap).planAbandon(on(gone)), volume.PlanAbandon(snap, gone)...)
 }
 
-// planAbandon gives up the homes on the selected nodes. Other nodes may then create these directories.
-func (s *State) planAbandon(gone func(api.NodeID) bool) (changes []api.Change) {
+// planAbandon gives up the selected homes. Other nodes may then create these directories.
+func (s *State) planAbandon(selected func(service string, h Home) bool) (changes []api.Change) {
 	given := map[string]directory{}
 	for _, name := range api.SortedKeys(s.homes) {
 		homes := slices.Clone(s.stored(name))
-		for i := range homes {
-			h := &homes[i]
-			h.Abandoned = h.Abandoned || gone(h.Node)
-			if d := s.directory(h.Path); d != nil && gone(h.Node) && !h.IsAnonymous() && !isFile(h.Path) {
-				given[path.Clean(h.Path)] = directory{Nodes: slices.DeleteFunc(slices.Clone(d.Nodes), gone), Made: true}
+		for i, h := range homes {
+			if !selected(name, h) {
+				continue
+			}
+			homes[i].Abandoned = true
+			if d := s.directory(h.Path); d != nil && !h.IsAnonymous() && !isFile(h.Path) {
+				others := func(nodes []api.NodeID) []api.NodeID {
+					return slices.DeleteFunc(slices.Clone(nodes), func(id api.NodeID) bool { return id == h.Node })
+				}
+				given[path.Clean(h.Path)] = directory{Nodes: others(d.Nodes), Made: true, Used: others(d.Used)}
 			}
 		}
 		changes = append(changes, s.putHomes(name, homes)...)
@@ -55,6 +60,33 @@ func (s *State) planAbandon(gone func(api.NodeID) bool) (changes []api.Change) {
 		}
 	}
 	return changes
+}
+
+func on(gone func(api.NodeID) bool) func(string, Home) bool {
+	return func(_ string, h Home) bool { return gone(h.Node) }
+}
+
+// PlanForget stops tasks from waiting for a named volume, or for a directory on the nodes that take no tasks.
+func PlanForget(snap *api.Snapshot, name string) ([]api.Change, *api.ForgetVolumeResponse, error) {
+	if !path.IsAbs(name) {
+		return volume.PlanForget(snap, name)
+	}
+	res := &api.ForgetVolumeResponse{}
+	changes := Read(snap).planAbandon(func(service string, h Home) bool {
+		n := snap.Nodes[h.Node]
+		isAway := n == nil || !n.TakesTasks()
+		if h.IsAnonymous() || h.Abandoned || !isAway || inSlot(service, max(h.Slot, 1), h.Path) != path.Clean(name) {
+			return false
+		}
+		if !slices.Contains(res.Forgotten, h.Hostname) {
+			res.Forgotten = append(res.Forgotten, h.Hostname)
+		}
+		return true
+	})
+	if len(res.Forgotten) == 0 {
+		return nil, nil, api.Errorf(api.CodeNotFound, "no task waits for a directory %s on a node that is down, drained or removed: `orch why TASK` names what a task waits for", name)
+	}
+	return changes, res, nil
 }
 
 // LostWith describes the data outside named volumes that only the selected nodes have, each with its way out.
@@ -75,15 +107,14 @@ func LostWith(snap *api.Snapshot, gone func(api.NodeID) bool) (lost []string) {
 	return lost
 }
 
-// Written returns the homes in which a service's own tasks have written, and for which they wait. A service that is
-// scaled to zero still has its first slot.
+// Written returns the homes in which a service's own tasks have written, and for which they wait. A slot keeps its
+// home when the service is scaled down.
 func (s *State) Written(svc *api.Service) (homes []*Home) {
 	for _, stored := range s.stored(svc.Spec.Name) {
 		slot := max(stored.Slot, 1)
-		if slot > max(svc.Spec.Replicas, 1) && !stored.IsAnonymous() {
-			continue
-		}
-		for _, h := range s.Of(svc, slot) {
+		scaled := *svc
+		scaled.Spec.Replicas = max(svc.Spec.Replicas, slot)
+		for _, h := range s.Of(&scaled, slot) {
 			if h.Node == stored.Node && h.Owner == stored.Owner && path.Clean(h.Path) == path.Clean(stored.Path) {
 				homes = append(homes, h)
 			}

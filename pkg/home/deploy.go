@@ -1,6 +1,7 @@
 package home
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -69,9 +70,9 @@ type judgement struct {
 
 // sighting says which of a service's suitable nodes have a path.
 type sighting struct {
-	path       string
-	have, lack []api.NodeID
-	hasSilent  bool // a ready node has not answered
+	path         string
+	have, lack   []api.NodeID
+	silent, away []api.NodeID // without an answer: ready ones, and all others
 }
 
 func (j *judgement) look(svc *api.Service, source string, d directory) sighting {
@@ -80,10 +81,12 @@ func (j *judgement) look(svc *api.Service, source string, d directory) sighting 
 		switch {
 		case j.Answers.lacks(id, at.path):
 			at.lack = append(at.lack, id)
-		case j.Answers.has(id, at.path), slices.Contains(d.Nodes, id):
+		case j.Answers.has(id, at.path), slices.Contains(d.Nodes, id), slices.Contains(d.Used, id):
 			at.have = append(at.have, id)
 		case j.snap.Nodes[id].State == api.NodeReady:
-			at.hasSilent = true
+			at.silent = append(at.silent, id)
+		default:
+			at.away = append(at.away, id)
 		}
 	}
 	return at
@@ -107,30 +110,36 @@ func (j *judgement) judge(svc *api.Service, m *api.Mount) {
 	if len(at.lack) == 0 {
 		return
 	}
-	if !hasPlaceholder(source) {
-		d = j.withAnswers(source, d, j.Answers)
-	}
 	mayCreate := d.Made || slices.Contains(j.MayCreate, m.Source) && !isFile(source)
+	isNowhere := len(at.have) == 0
 	used := j.usedOn(svc, m)
 	switch {
 	case slices.Contains(at.lack, used):
 		j.refuseVanished(svc, m, []api.NodeID{used})
-	case len(at.have) == 0 && used == "" && !isNew && j.hasMovableData(svc, m):
+	case isNowhere && used != "": // the node with the data is away
+		d.Nodes = append(slices.Clone(d.Nodes), used)
+	case isNowhere && !isNew && !d.Made && len(at.silent)+len(at.away) > 0: // the service has found it somewhere
+		d.Nodes = slices.Concat(at.silent, at.away)
+	case isNowhere && !isNew && j.hasMovableData(svc, m):
 		j.refuseVanished(svc, m, at.lack)
-	case used != "" && len(at.have) == 0: // the node with the data is away
-	case mayCreate && (len(at.have) == 0 || !m.ReadOnly && j.spreads(svc, m)):
+	case isNowhere && !d.Made && len(at.silent) > 0:
+		j.problems = append(j.problems, fmt.Sprintf("service %s mounts %s, which may exist only on %s, and that node does not answer: try again",
+			svc.Spec.Name, m.NodePath(), j.hostnames(at.silent)))
+	case mayCreate && (isNowhere || !m.ReadOnly && j.spreads(svc, m)):
 		d.Made = true
 		j.checkVersions(svc, at)
-	case hasPlaceholder(source):
-		return
-	case len(at.have) == 0 && !at.hasSilent:
+	case isNowhere && !hasPlaceholder(source):
 		j.problems = append(j.problems, fmt.Sprintf("service %s mounts %s, which exists on none of the nodes that can run the service (%s): create it there, or use a volume",
 			svc.Spec.Name, m.NodePath(), j.hostnames(at.lack)))
 	case svc.Spec.Mode.Global() && !d.Made:
 		j.warnings = append(j.warnings, fmt.Sprintf("service %s mounts %s, which does not exist on %s: tasks cannot start there; create it, or add a constraint",
 			svc.Spec.Name, m.NodePath(), j.hostnames(at.lack)))
 	}
-	j.records[source] = d
+	if !hasPlaceholder(source) {
+		j.records[source] = j.withAnswers(source, d, j.Answers)
+	} else if d.Made {
+		j.records[source] = directory{Made: true}
+	}
 }
 
 // hadPath reports whether a service has mounted a path before the change.
@@ -146,11 +155,7 @@ func (j *judgement) usedOn(svc *api.Service, m *api.Mount) api.NodeID {
 	if h == nil || h.Abandoned || !j.roleOf(svc, m).holds() {
 		return ""
 	}
-	h.service, h.state = svc, j.State
-	if h.hasChosenAnother(svc) {
-		return j.suitable(svc)[0]
-	}
-	return h.Node
+	return cmp.Or(j.chosenNode(svc, *h), h.Node)
 }
 
 // hasMovableData reports whether a deployed service has used a directory for data that holds no task: a database that may
@@ -159,7 +164,7 @@ func (j *judgement) hasMovableData(svc *api.Service, m *api.Mount) bool {
 	old := j.Before.Services[svc.ID]
 	isData := database.NodePathOf(&old.Spec) == m.NodePath() || slices.Contains(old.SharedPaths, m.NodePath())
 	record := Read(j.Before).directory(m.NodePath())
-	hasExisted := record == nil || len(record.Nodes) > 0
+	hasExisted := record == nil || len(record.Nodes)+len(record.Used) > 0
 	return isData && hasExisted && !hasPlaceholder(m.Source) && !j.isAbandoned(m.Source)
 }
 
@@ -178,7 +183,7 @@ func (j *judgement) spreads(svc *api.Service, m *api.Mount) bool {
 	if IsOfSystem(m.Source) || hasPlaceholder(m.Source) {
 		return false
 	}
-	return svc.Spec.Mode.Global() || hasLogs(m) || j.isOneOfSeveralServers(svc, m)
+	return svc.Spec.Mode.Global() || HasLogs(m) || j.isOneOfSeveralServers(svc, m)
 }
 
 // checkVersions refuses a directory that only nodes of the last release could create.
@@ -193,7 +198,8 @@ func (j *judgement) checkVersions(svc *api.Service, at sighting) {
 
 // findFiles gives a new directory of a single replica its home, if several nodes have the path and only one has files there.
 func (j *judgement) findFiles(svc *api.Service, m *api.Mount, at sighting) {
-	if len(at.have) < 2 || !j.holdsItsReplica(svc, m) || j.ownHome(svc, 0, m.Source) != nil {
+	isInherited := func(h heldPath) bool { return h.isRemoved && h.isDirectory(m.Source) && j.mayJoin(svc, &h.Home) }
+	if len(at.have) < 2 || !j.holdsItsReplica(svc, m) || j.ownHome(svc, 0, m.Source) != nil || slices.ContainsFunc(j.homesAround(m.Source), isInherited) {
 		return
 	}
 	filled := slices.DeleteFunc(slices.Clone(at.have), func(id api.NodeID) bool {

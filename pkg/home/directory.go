@@ -1,6 +1,7 @@
 package home
 
 import (
+	"cmp"
 	"path"
 	"slices"
 	"strings"
@@ -14,6 +15,8 @@ type directory struct {
 	Nodes []api.NodeID `json:"nodes,omitempty"`
 	// Made is set if orch creates the directory. It stays set, also once every node has the path.
 	Made bool `json:"made,omitempty"`
+	// Used are the nodes on which such a directory has had files or a task, sorted. They stay if it vanishes.
+	Used []api.NodeID `json:"used,omitempty"`
 }
 
 // Answers are those of the nodes to api.CallMissingPaths.
@@ -33,6 +36,21 @@ func (a Answers) has(node api.NodeID, source string) bool {
 	return a.ByNode[node] != nil && slices.Contains(a.Asked, source) && !a.lacks(node, source)
 }
 
+// hasFiles reports whether a node has said that it has a path, and that this is no empty directory.
+func (a Answers) hasFiles(node api.NodeID, source string) bool {
+	return a.has(node, source) && !slices.Contains(a.ByNode[node].Empty, source)
+}
+
+// isLacking reports whether any node has said that it lacks a path.
+func (a Answers) isLacking(source string) bool {
+	for node := range a.ByNode {
+		if a.lacks(node, source) {
+			return true
+		}
+	}
+	return false
+}
+
 // inSlot returns the clean path that a source means in a service's slot. The placeholders for nodes stay.
 func inSlot(service string, slot int, source string) string {
 	if !strings.Contains(source, "Task.Slot") {
@@ -42,18 +60,19 @@ func inSlot(service string, slot int, source string) string {
 }
 
 // ToWatch returns the paths about which the leader asks the nodes from time to time: a user may create or remove them.
+// It leaves out those on a file server, which may hang.
 func ToWatch(snap *api.Snapshot) (paths []string) {
 	s := Read(snap)
 	paths = api.SortedKeys(s.directories)
 	for name := range s.homes {
 		for _, h := range s.stored(name) {
-			if !h.IsAnonymous() && snap.ServiceByName(name) == nil {
+			if !h.IsAnonymous() {
 				paths = append(paths, inSlot(name, max(h.Slot, 1), h.Path))
 			}
 		}
 	}
 	slices.Sort(paths)
-	return slices.DeleteFunc(slices.Compact(paths), hasPlaceholder)
+	return slices.DeleteFunc(slices.Compact(paths), func(source string) bool { return hasPlaceholder(source) || s.isShared(source) })
 }
 
 // PlanAnswers brings the records up to date. It forgets the homes of removed services whose directories are gone, so a
@@ -61,9 +80,18 @@ func ToWatch(snap *api.Snapshot) (paths []string) {
 func PlanAnswers(snap *api.Snapshot, a Answers) (changes []api.Change) {
 	s := Read(snap)
 	for _, source := range a.Asked {
-		if d := s.directory(source); d != nil {
-			changes = append(changes, s.putDirectory(source, s.withAnswers(source, *d, a))...)
+		d := s.directory(source)
+		if d == nil && a.isLacking(source) { // the home may be one that 0.6.0 has left
+			d = s.directoryOfHomes(source)
 		}
+		if d == nil {
+			continue
+		}
+		next := s.withAnswers(source, *d, a)
+		if len(next.Used) > 0 && len(s.usersAround(source)) == 0 {
+			next.Used = slices.DeleteFunc(next.Used, func(id api.NodeID) bool { return a.lacks(id, source) })
+		}
+		changes = append(changes, s.putDirectory(source, next)...)
 	}
 	for _, name := range api.SortedKeys(s.homes) {
 		isGone := func(h Home) bool { return !h.IsAnonymous() && a.lacks(h.Node, inSlot(name, max(h.Slot, 1), h.Path)) }
@@ -74,13 +102,27 @@ func PlanAnswers(snap *api.Snapshot, a Answers) (changes []api.Change) {
 	return changes
 }
 
+// directoryOfHomes returns a record with the nodes on which existing services have a path as their home, or nil.
+func (s *State) directoryOfHomes(source string) (d *directory) {
+	for _, h := range s.homesAround(source) {
+		if h.isDirectory(source) && !h.isRemoved {
+			d = cmp.Or(d, &directory{})
+			d.Nodes = append(d.Nodes, h.Node)
+		}
+	}
+	return d
+}
+
 // withAnswers returns a record with the nodes that have the path now. A silent node has what it had.
 func (s *State) withAnswers(source string, d directory, a Answers) directory {
-	had := d.Nodes
-	d.Nodes = nil
+	had, used := d.Nodes, d.Used
+	d.Nodes, d.Used = nil, nil
 	for _, id := range api.SortedKeys(s.snap.Nodes) {
 		if a.has(id, source) || slices.Contains(had, id) && !a.lacks(id, source) {
 			d.Nodes = append(d.Nodes, id)
+		}
+		if slices.Contains(used, id) || d.Made && a.hasFiles(id, source) {
+			d.Used = append(d.Used, id)
 		}
 	}
 	return d

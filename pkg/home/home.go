@@ -8,7 +8,7 @@
 //	directory.go  which nodes have a path, and whether orch creates it; deploy.go decides that, or refuses a missing path
 //	place.go      the scheduler's questions: which nodes a task may get, and which directories it creates
 //	way_out.go    how a user moves a service away from its data
-//	departure.go  what becomes of all data, also of named volumes, when a node leaves
+//	departure.go  what becomes of all data, also of named volumes, when a node leaves or a user gives it up
 package home
 
 import (
@@ -102,7 +102,7 @@ func (s *State) directoryHome(svc *api.Service, slot int, m *api.Mount) *Home {
 		return own
 	}
 	isHeir := func(h heldPath) bool {
-		return h.isDirectory(m.Source) && h.Slot == r.key(slot) && s.snap.ServiceByName(h.holder) == nil
+		return h.isDirectory(m.Source) && h.Slot == r.key(slot) && h.isRemoved
 	}
 	for _, h := range s.homesAround(m.Source) {
 		isSharer := r == together && h.Slot == 0
@@ -110,7 +110,11 @@ func (s *State) directoryHome(svc *api.Service, slot int, m *api.Mount) *Home {
 			return &h.Home
 		}
 	}
-	return s.homeBeforeUpdate(svc, r.key(slot))
+	before := s.homeBeforeUpdate(svc, r.key(slot))
+	if d := s.directory(m.Source); before != nil && d != nil && len(d.Nodes) > 0 && !slices.Contains(d.Nodes, before.Node) {
+		return nil // only other nodes have the new path
+	}
+	return before
 }
 
 // ownHome returns the stored home of a service's directory, or nil.
@@ -152,7 +156,7 @@ func (s *State) homeBeforeUpdate(svc *api.Service, key int) *Home {
 // homeForJob returns the home of a directory that a job shares with a service of its stack, or nil. The job is a backup
 // or a migration of those files.
 func (s *State) homeForJob(job *api.Service, m *api.Mount) *Home {
-	if job.Spec.Mode != api.ModeReplicatedJob || job.Stack == "" || !mayBeData(m) {
+	if job.Spec.Mode != api.ModeReplicatedJob || job.Stack == "" || !mayBeData(&job.Spec, m) {
 		return nil
 	}
 	homes := s.homesAround(m.Source)

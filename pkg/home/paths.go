@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/database"
 )
 
 // A plan cannot look into a path. So names tell which paths may have a service's data.
@@ -14,13 +15,16 @@ import (
 // systemTrees are the paths that every machine has for itself, with all that is below them.
 var systemTrees = []string{
 	"/bin", "/boot", "/dev", "/lib", "/lib64", "/proc", "/run", "/sbin", "/sys", "/tmp/.X11-unix",
-	"/usr/bin", "/usr/lib", "/usr/local/bin", "/usr/sbin", "/usr/share/zoneinfo", "/usr/src",
-	"/var/lib/containerd", "/var/lib/docker", "/var/run",
+	"/usr/bin", "/usr/lib", "/usr/local/bin", "/usr/sbin", "/usr/share/zoneinfo",
+	"/var/lib/containerd", "/var/lib/docker/containers", "/var/run",
 	"/etc/pki", "/etc/ssl/certs",
 }
 
 // systemDirs belong to the machine too, but services keep their data below them.
-var systemDirs = []string{"/", "/etc", "/tmp", "/usr", "/var"}
+var systemDirs = []string{"/", "/etc", "/tmp", "/usr", "/usr/src", "/var", "/var/lib/docker", "/var/lib/docker/volumes"}
+
+// removableDisks is in a system tree, but has the disks that a desktop mounts.
+const removableDisks = "/run/media"
 
 // systemFiles are files of the machine whose names have no ending.
 var systemFiles = []string{
@@ -30,7 +34,7 @@ var systemFiles = []string{
 // IsOfSystem reports whether a path is one that every machine has for itself.
 func IsOfSystem(source string) bool {
 	source = path.Clean(source)
-	isTree := func(dir string) bool { return isWithin(source, dir) }
+	isTree := func(dir string) bool { return isWithin(source, dir) && !isWithin(source, removableDisks) }
 	return slices.Contains(systemDirs, source) || slices.Contains(systemFiles, source) || slices.ContainsFunc(systemTrees, isTree)
 }
 
@@ -40,8 +44,8 @@ func isWithin(name, dir string) bool {
 	return is && (rest == "" || rest[0] == '/')
 }
 
-// hasLogs reports whether a mount is a directory of logs. The program's path decides, because users name theirs freely.
-func hasLogs(m *api.Mount) bool {
+// HasLogs reports whether a mount is a directory of logs. The program's path decides, because users name theirs freely.
+func HasLogs(m *api.Mount) bool {
 	target := path.Clean(m.Target)
 	name := path.Base(target)
 	return name == "log" || name == "logs" || path.Ext(name) == ".log" || isWithin(target, "/var/log") || isWithin(path.Clean(m.Source), "/var/log")
@@ -72,17 +76,20 @@ func isFile(source string) bool {
 	return slices.Contains(settingsEndings, ending) || slices.Contains(writtenEndings, ending) || slices.Contains(systemFiles, path.Clean(source))
 }
 
-// mayBeData reports whether a mount is a path of the node that a task may write and that the next task needs.
-func mayBeData(m *api.Mount) bool {
+// mayBeData reports whether a service's mount is a path of the node whose files the next task may need. A database's
+// directory is one, whatever its name.
+func mayBeData(spec *api.ServiceSpec, m *api.Mount) bool {
 	if m.Type != api.MountBind || strings.Contains(m.Source, "Task.ID") || strings.Contains(m.Source, "Task.Name") {
 		return false
 	}
-	return !IsOfSystem(m.Source) && !hasLogs(m) && !slices.Contains(settingsEndings, endingOf(m.Source))
+	isOther := IsOfSystem(m.Source) || HasLogs(m) || slices.Contains(settingsEndings, endingOf(m.Source))
+	return !isOther || database.NodePathOf(spec) == m.Source
 }
 
-// nodePathOf returns the node's path that a mount shows, also as a volume of the local driver; "" if there is none.
+// nodePathOf returns the node's path that a mount shows, also as a volume of the local driver. It returns "" if there is none,
+// or if only the node's symbolic links say where ".." leads.
 func nodePathOf(m *api.Mount) string {
-	if source := m.NodePath(); source != "" {
+	if source := m.NodePath(); source != "" && !strings.Contains(source+"/", "/../") {
 		return path.Clean(source)
 	}
 	return ""
@@ -93,7 +100,7 @@ func MayBeShared(spec *api.ServiceSpec) (paths []string) {
 	for i := range spec.Task.Mounts {
 		m := &spec.Task.Mounts[i]
 		source := m.NodePath()
-		if source != "" && !m.ReadOnly && (m.NamedVolume() || mayBeData(m)) && !slices.Contains(paths, source) {
+		if source != "" && !m.ReadOnly && (m.NamedVolume() || mayBeData(spec, m)) && !slices.Contains(paths, source) {
 			paths = append(paths, source)
 		}
 	}

@@ -66,12 +66,12 @@ func (s *State) nodesFor(svc *api.Service, slot int, m *api.Mount, placed Placed
 			return []api.NodeID{id}
 		}
 	}
-	nodes := s.nodesWith(svc, source)
+	nodes := s.nodesWith(svc, m)
 	switch {
 	case !s.isMade(source):
 		return nodes
 	case r == onEachNode:
-		nodes = nil
+		nodes = s.nodesWithParent(svc, source)
 	case r == alone: // the other servers have theirs
 		nodes = slices.DeleteFunc(nodes, func(id api.NodeID) bool { return s.isHomeOn(id, source) || slices.Contains(placed(source), id) })
 	}
@@ -100,13 +100,33 @@ func (s *State) nodeOfSharer(svc *api.Service, source string, placed Placed) api
 	return ""
 }
 
-// nodesWith returns the suitable nodes that are known to have a path, without those whose files the user has given up.
-func (s *State) nodesWith(svc *api.Service, source string) []api.NodeID {
-	known := s.directory(source).Nodes
-	if len(known) == 0 {
+// nodesWith returns the suitable nodes that have or had a recorded path, without those whose files the user has given up.
+// A reader does not want the empty directory that orch has made for another service.
+func (s *State) nodesWith(svc *api.Service, m *api.Mount) []api.NodeID {
+	source := nodePathOf(m)
+	d := s.directory(source)
+	if used := s.usable(svc, source, d.Used); m.ReadOnly && len(used) > 0 {
+		return used
+	}
+	return s.usable(svc, source, slices.Concat(d.Nodes, d.Used))
+}
+
+func (s *State) usable(svc *api.Service, source string, nodes []api.NodeID) []api.NodeID {
+	if len(nodes) == 0 {
 		return nil
 	}
-	return slices.DeleteFunc(s.suitable(svc), func(id api.NodeID) bool { return !slices.Contains(known, id) || s.isAbandonedOn(id, source) })
+	return slices.DeleteFunc(s.suitable(svc), func(id api.NodeID) bool { return !slices.Contains(nodes, id) || s.isAbandonedOn(id, source) })
+}
+
+// nodesWithParent returns the nodes on which a user has made a directory around a path. On another node, the creation of
+// the path would bring an empty one.
+func (s *State) nodesWithParent(svc *api.Service, source string) []api.NodeID {
+	for _, outer := range s.outerDirectories(source) {
+		if d := s.directory(outer); !d.Made {
+			return s.usable(svc, outer, d.Nodes)
+		}
+	}
+	return nil
 }
 
 // nodesThatCreate returns the nodes that have a directory or can create it; none if all can.
@@ -130,6 +150,13 @@ func (s *State) isHomeOn(node api.NodeID, source string) bool {
 	return slices.ContainsFunc(s.homesAround(source), func(h heldPath) bool { return h.Node == node && !h.Abandoned && h.isDirectory(source) })
 }
 
+// isInHomeOn reports whether any service has data in a directory of a node that is or contains a path.
+func (s *State) isInHomeOn(node api.NodeID, source string) bool {
+	return slices.ContainsFunc(s.homesAround(source), func(h heldPath) bool {
+		return h.Node == node && !h.Abandoned && isWithin(path.Clean(source), path.Clean(h.Path))
+	})
+}
+
 func (s *State) isAbandonedOn(node api.NodeID, source string) bool {
 	return slices.ContainsFunc(s.homesAround(source), func(h heldPath) bool { return h.Node == node && h.Abandoned })
 }
@@ -140,7 +167,8 @@ func (s *State) isAbandoned(source string) bool {
 
 // IsMissingOn reports whether orch has yet to create a directory on a node.
 func (s *State) IsMissingOn(source string, node api.NodeID) bool {
-	return s.isMade(source) && !slices.Contains(s.directory(source).Nodes, node) && !s.isHomeOn(node, source)
+	d := s.directory(source)
+	return s.isMade(source) && !slices.Contains(d.Nodes, node) && !slices.Contains(d.Used, node) && !s.isHomeOn(node, source)
 }
 
 // Creates returns the directories that a task's node creates if they are missing. A directory that has had data is not
@@ -162,12 +190,14 @@ func (s *State) isNewOn(svc *api.Service, slot int, m *api.Mount, node api.NodeI
 		return false
 	case hasPlaceholder(m.Source):
 		return true
-	case s.isHomeOn(node, m.Source):
-		return false
+	case r == onEachNode:
+		return s.IsMissingOn(m.Source, node) || !s.isInHomeOn(node, m.Source)
+	case s.isShared(m.Source):
+		return len(s.directory(m.Source).Used) == 0
 	case r == whereItIs:
-		return len(s.nodesWith(svc, m.Source)) == 0
+		return len(s.nodesWith(svc, m)) == 0
 	}
-	return r == onEachNode || !slices.Contains(s.directory(m.Source).Nodes, node)
+	return s.IsMissingOn(m.Source, node) || s.isAbandonedOn(node, m.Source) && !s.isHomeOn(node, m.Source)
 }
 
 // Ties returns the directories by which a service must run beside others, or its replicas beside each other. Services
@@ -175,7 +205,7 @@ func (s *State) isNewOn(svc *api.Service, slot int, m *api.Mount, node api.NodeI
 func (s *State) Ties(svc *api.Service) (paths []string) {
 	for i := range svc.Spec.Task.Mounts {
 		m := &svc.Spec.Task.Mounts[i]
-		isLimited := mayBeData(m) && s.directory(m.Source) != nil && !s.isMade(m.Source) && !svc.Spec.Mode.Global()
+		isLimited := mayBeData(&svc.Spec, m) && s.directory(m.Source) != nil && !s.isMade(m.Source) && !svc.Spec.Mode.Global()
 		if !isLimited && s.roleOf(svc, m) != together {
 			continue
 		}

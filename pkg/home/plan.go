@@ -29,10 +29,12 @@ func Step(snap *api.Snapshot) (changes []api.Change) {
 	if len(homes)+len(s.directories) == 0 {
 		return nil
 	}
-	services := map[string]bool{}
 	for _, svc := range snap.Services {
-		services[svc.Spec.Name] = true
+		if len(svc.Spec.Placement.Constraints) > 0 && homes[svc.Spec.Name] != nil {
+			homes[svc.Spec.Name] = s.followSharers(homes[svc.Spec.Name], svc)
+		}
 	}
+	services := namesOf(snap)
 	used := usedPaths(services, homes)
 	for _, name := range api.SortedKeys(homes) {
 		homes[name] = s.withoutGone(homes[name], services[name], used)
@@ -50,7 +52,8 @@ func lastStarted(snap *api.Snapshot) []*api.Task {
 	last := map[replica]*api.Task{}
 	for _, t := range snap.Tasks {
 		hasFiles := len(t.Spec.Mounts) > 0 || t.Status.AnonymousVolumes != ""
-		if !hasFiles || t.Slot == 0 || !t.HasStarted() || snap.Services[t.ServiceID] == nil || snap.Nodes[t.NodeID] == nil {
+		wasLostEarly := t.Status.State == api.TaskOrphaned && t.Status.ContainerID == "" && t.ReadySince.IsZero()
+		if !hasFiles || t.Slot == 0 || !t.HasStarted() || wasLostEarly || snap.Services[t.ServiceID] == nil || snap.Nodes[t.NodeID] == nil {
 			continue
 		}
 		if other := last[replica{t.ServiceID, t.Slot}]; other == nil || t.CompareAge(other) > 0 {
@@ -85,9 +88,25 @@ func (s *State) followTask(homes []Home, svc *api.Service, t *api.Task) []Home {
 		case at < 0 && (!t.Status.Removed || !next.IsAnonymous()):
 			homes = sortedHomes(append(slices.Clone(homes), next))
 		case at < 0, homes[at] == next:
-		case t.Status.State == api.TaskRunning, homes[at].Node != node.ID && (hasWorked(t) || homes[at].Abandoned):
+		case t.Status.State == api.TaskRunning, homes[at].Node != node.ID && (homes[at].Abandoned || hasWorked(t) && s.chosenNode(svc, homes[at]) == node.ID):
 			homes = slices.Clone(homes)
 			homes[at] = next
+		}
+	}
+	return homes
+}
+
+// followSharers returns a service's homes after another service has started on the node that the user has chosen for
+// their directory. The service itself may not run for a long time, as a job or a step. It does not change homes.
+func (s *State) followSharers(homes []Home, svc *api.Service) []Home {
+	for i, h := range homes {
+		if h.IsAnonymous() || h.Slot != 0 || !s.isMade(h.Path) {
+			continue
+		}
+		chosen := s.snap.Nodes[s.chosenNode(svc, h)]
+		if chosen != nil && slices.ContainsFunc(s.homesAround(h.Path), func(o heldPath) bool { return o.Node == chosen.ID && !o.Abandoned && !o.isRemoved }) {
+			homes = slices.Clone(homes)
+			homes[i] = Home{Node: chosen.ID, Hostname: chosen.Hostname, Path: h.Path}
 		}
 	}
 	return homes
@@ -195,8 +214,8 @@ func (s *State) withoutGone(homes []Home, serviceExists bool, used map[nodePath]
 	return slices.DeleteFunc(slices.Clone(homes), isGone)
 }
 
-// noteMade adds to made the directories that a task's node has created as the first one. The leader hears of further
-// nodes when it asks them.
+// noteMade adds to made the directories that a task's node has created, and that their records lack. A directory without
+// data counts only inside another one, which its creation could bring back.
 func (s *State) noteMade(made map[string]directory, svc *api.Service, t *api.Task) {
 	for i := range t.Spec.Mounts {
 		m := &t.Spec.Mounts[i]
@@ -204,8 +223,14 @@ func (s *State) noteMade(made map[string]directory, svc *api.Service, t *api.Tas
 		if !slices.Contains(t.Creates, m.Source) || !s.isMade(source) || t.Status.Removed {
 			continue
 		}
-		if len(s.directory(source).Nodes) == 0 && s.roleOf(svc, m) != onEachNode {
-			made[source] = directory{Nodes: []api.NodeID{t.NodeID}, Made: true}
+		d, isNoted := made[source]
+		if !isNoted {
+			d = *s.directory(source)
+		}
+		matters := !m.ReadOnly && s.roleOf(svc, m) != onEachNode || s.isInHomeOn(t.NodeID, source)
+		if matters && !slices.Contains(d.Used, t.NodeID) && !s.isAbandonedOn(t.NodeID, source) {
+			d.Used = slices.Sorted(slices.Values(append(slices.Clone(d.Used), t.NodeID)))
+			made[source] = d
 		}
 	}
 }

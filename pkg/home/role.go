@@ -42,7 +42,7 @@ func (s *State) roleOf(svc *api.Service, m *api.Mount) role {
 			return alone
 		}
 		return whereItIs
-	case svc.Spec.Mode.Global(), !mayBeData(m):
+	case svc.Spec.Mode.Global(), !mayBeData(&svc.Spec, m):
 		return onEachNode
 	case s.isShared(m.Source), database.AllowsMany(&svc.Spec, m), s.snap.FollowsSwarm(svc):
 		return whereItIs
@@ -50,6 +50,8 @@ func (s *State) roleOf(svc *api.Service, m *api.Mount) role {
 		return alone
 	case !hasPlaceholder(m.Source) && (!m.ReadOnly || s.isWritten(m.Source)):
 		return together
+	case len(s.directory(m.Source).Used) > 0: // it reads files that were written earlier
+		return whereItIs
 	}
 	return onEachNode
 }
@@ -69,7 +71,7 @@ func (s *State) holdsItsReplica(svc *api.Service, m *api.Mount) bool {
 // isData reports whether a service writes data to a mount, and nothing says that other nodes have the same files.
 // The services of Docker's API have no such data: Swarm moves them.
 func (s *State) isData(svc *api.Service, m *api.Mount) bool {
-	if m.ReadOnly || !mayBeData(m) || slices.Contains(svc.SharedPaths, m.Source) {
+	if m.ReadOnly || !mayBeData(&svc.Spec, m) || slices.Contains(svc.SharedPaths, m.Source) {
 		return false
 	}
 	return !database.AllowsMany(&svc.Spec, m) && !s.snap.FollowsSwarm(svc)
@@ -88,7 +90,13 @@ func DataDirectories(snap *api.Snapshot, svc *api.Service) (mounts []*api.Mount)
 
 // isWritten reports whether a service that is not global writes data to a directory, or to one around or below it.
 func (s *State) isWritten(source string) bool {
-	return slices.ContainsFunc(s.usersAround(source), func(u user) bool { return !u.service.Spec.Mode.Global() && s.isData(u.service, u.mount) })
+	if s.written == nil {
+		s.written = map[string]bool{}
+	}
+	if _, isKnown := s.written[source]; !isKnown {
+		s.written[source] = slices.ContainsFunc(s.usersAround(source), func(u user) bool { return !u.service.Spec.Mode.Global() && s.isData(u.service, u.mount) })
+	}
+	return s.written[source]
 }
 
 // isOneOfSeveralServers reports whether a mount has the files of a database, and another server has the same path.

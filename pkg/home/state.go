@@ -26,9 +26,10 @@ type State struct {
 	directories map[string][]*directory
 
 	// These fields are filled at their first use.
-	users  *pathIndex[user]
-	held   *pathIndex[heldPath]
-	shared map[string]bool
+	users   *pathIndex[user]
+	held    *pathIndex[heldPath]
+	shared  map[string]bool
+	written map[string]bool // see isWritten
 }
 
 // Read returns the state of a snapshot.
@@ -96,7 +97,7 @@ func (s *State) usersAround(source string) []user {
 		s.users = newPathIndex[user](s)
 		for _, svc := range api.Sorted(s.snap.Services) {
 			for i := range svc.Spec.Task.Mounts {
-				if m := &svc.Spec.Task.Mounts[i]; mayBeData(m) {
+				if m := &svc.Spec.Task.Mounts[i]; mayBeData(&svc.Spec, m) {
 					s.users.add(m.Source, user{svc, m})
 				}
 			}
@@ -105,25 +106,45 @@ func (s *State) usersAround(source string) []user {
 	return s.users.around(source)
 }
 
-// heldPath is the stored home of a directory, with the name of its service. That service may have been removed.
+// heldPath is the stored home of a directory, with the name of its service.
 type heldPath struct {
 	Home
-	holder string
+	holder    string
+	isRemoved bool // that service
 }
 
-// homesAround returns the stored homes of the directories that have some of a path's files.
+// homesAround returns the stored homes of the directories that have some of a path's files. Those of removed services
+// come last, because the files may have moved since.
 func (s *State) homesAround(source string) []heldPath {
 	if s.held == nil {
 		s.held = newPathIndex[heldPath](s)
+		existing := namesOf(s.snap)
 		for _, name := range api.SortedKeys(s.homes) {
 			for _, h := range s.stored(name) {
 				if !h.IsAnonymous() {
-					s.held.add(h.Path, heldPath{h, name})
+					s.held.add(h.Path, heldPath{h, name, !existing[name]})
 				}
 			}
 		}
 	}
-	return s.held.around(source)
+	var present, removed []heldPath
+	for _, h := range s.held.around(source) {
+		if h.isRemoved {
+			removed = append(removed, h)
+		} else {
+			present = append(present, h)
+		}
+	}
+	return append(present, removed...)
+}
+
+// namesOf returns the names of a state's services.
+func namesOf(snap *api.Snapshot) map[string]bool {
+	names := make(map[string]bool, len(snap.Services))
+	for _, svc := range snap.Services {
+		names[svc.Spec.Name] = true
+	}
+	return names
 }
 
 // outerDirectories returns the recorded directories that contain a path, innermost first. A directory without a record

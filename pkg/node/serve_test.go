@@ -32,6 +32,7 @@ func TestNodeAnswersTheTable(t *testing.T) {
 	// These are for managers only, like all paths without a row.
 	want = append(want, work.CallFollowOrder.Path, work.CallEndOrders.Path, work.CallStoreOrders.Path,
 		work.CallCheckLoader.Path, work.CallExamineScratch.Path, "/orch.agent/StampVolumes", "/orch.agent/Capture", "/orch.agent/NetCalls",
+		"/orch.agent/ImportVolume", "/orch.agent/MeasureSource",
 		"/orch.agent/NetworkPaths", "/orch.agent/Outliers", "/orch.agent/PlaceFiles", "/orch.agent/ResolvePaths", "/orch.agent/RequestCertificate", "/orch.agent/InstallCertificate")
 	slices.Sort(want)
 	if diff := cmp.Diff(want, slices.Sorted(slices.Values(slices.Concat(n.mux.Procedures(), m.mux.Procedures())))); diff != "" {

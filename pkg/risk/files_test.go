@@ -253,6 +253,6 @@ func TestQuestionsOnFiles(t *testing.T) {
 		}
 		compare(t, tt.want, strings.Join(got, "\n"))
 		safe := c.override(risk.MirrorOffer{Size: 2 << 30})
-		compare(t, tt.want != "", strings.Contains(safe, "# orch cannot know whether"))
+		compare(t, tt.want != "", strings.Contains(safe, "/var/www/html")) // the image's own volume has the files, and gets a name
 	}
 }

@@ -245,7 +245,7 @@ func TestRebootNamesTheFilesThatStay(t *testing.T) {
 	c.deploy("services: {web: {image: web, volumes: ['/srv/data:/data'], deploy: {labels: [orch.writers=many]}}}")
 	compare(t, []string{
 		"n1 | data-loss | blog_web moves to another node, which may lack its files in /srv/data | `orch risks blog --compose`",
-		"n1 | restart | blog_web is down until it has started on n2",
+		"n1 | restart | blog_web is down until it has started on n2 | a second replica",
 	}, rows(risk.OfReboot(c.Input, "n1")))
 }
 

@@ -32,7 +32,7 @@ func openQuestions(in Input) (questions []api.OpenQuestion) {
 			case m.NamedVolume() && shared.Has(m, m.Source):
 				add(svc.Stack, "whether the storage behind the volume "+m.Source+" outlives a machine")
 			case m.Type == api.MountBind && holdsItsTasks(homes, svc, m):
-			case m.Type == api.MountBind && !svc.Spec.Mode.Global() && !home.IsOfSystem(m.Source):
+			case m.Type == api.MountBind && !svc.Spec.Mode.Global() && !home.IsOfSystem(m.Source) && !home.HasLogs(m):
 				add(svc.Stack, "whether "+svc.Spec.Name+" finds the same files in "+m.Source+" on another node")
 			default:
 				add(svc.Stack, questionOnFiles(in.Snapshot, svc, m))

@@ -18,6 +18,9 @@ func (f *fit) nodeForNewData(t *api.Task, nodes []int) int {
 		return -1
 	}
 	suitable := slices.DeleteFunc(slices.Clone(nodes), func(i int) bool { return f.objection(&t.Spec.Reservations, i) != nil })
+	if len(suitable) < 2 {
+		return -1
+	}
 	left := suitable
 	// A companion that fits on none of these nodes waits, whatever is chosen.
 	narrow := func(keeps func(int) bool) {

@@ -99,10 +99,15 @@ func (f *fit) placeBeside(t *api.Task) (int, string) {
 	return i, "it has the network of " + owner.Name()
 }
 
-// apartFromData says which volume a sidecar's task would miss beside its owner's task; "" if none. That happens if the
+// apartFromData says which volume or path a sidecar's task would miss beside its owner's task; "" if none. That happens if the
 // sidecar has got the volume after the owner's task was placed.
 func (p *planner) apartFromData(t, owner *api.Task) string {
 	n := p.snap.Nodes[owner.NodeID]
+	for _, h := range p.sitesOfPaths(t) {
+		if !slices.Contains(h.nodes, p.position[n.ID]) {
+			return fmt.Sprintf("%s is on %s, but the task shares the network of %s on %s: `orch restart %[3]s` moves both there", h.data(), h.names(p), owner.Name(), n.Hostname)
+		}
+	}
 	for i := range t.Spec.Mounts {
 		m := &t.Spec.Mounts[i]
 		name := t.Fill(m.Source, n)

@@ -57,7 +57,7 @@ func (c *cluster) recover() {
 	before := c.snap().Nodes
 	c.recoverUnheard()
 	for id := range c.snap().Nodes {
-		c.changeNode(id, func(n *api.Node) { n.Info = before[id].Info })
+		c.changeNode(id, func(n *api.Node) { n.Info.EngineVersion = before[id].Info.EngineVersion })
 	}
 	c.settle()
 }

@@ -89,7 +89,7 @@ func lead(ctx context.Context, m *feature.Manager) {
 // forget lets tasks that wait for a volume start without its data.
 func forget(ctx context.Context, m *feature.Manager, req *api.ForgetVolumeRequest) (*api.ForgetVolumeResponse, error) {
 	res, err := feature.Respond(ctx, m, func(snap *api.Snapshot) ([]api.Change, *api.ForgetVolumeResponse, error) {
-		return volume.PlanForget(snap, req.Volume)
+		return home.PlanForget(snap, req.Volume)
 	})
 	if err != nil {
 		return nil, err

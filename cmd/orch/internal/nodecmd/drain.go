@@ -177,7 +177,11 @@ func downUntil(plan *api.Plan) string {
 		if slices.Contains(plan.Outages, api.Outage{Service: w.Service, Lasting: true}) {
 			name = w.Service
 		}
-		lines = append(lines, fmt.Sprintf("%s is down until `orch node activate %s`: its volume %s is only there", name, w.Node, w.Volume))
+		what := "volume"
+		if !w.AwaitsNamedVolume() {
+			what = "data in"
+		}
+		lines = append(lines, fmt.Sprintf("%s is down until `orch node activate %s`: its %s %s is only there", name, w.Node, what, w.Volume))
 	}
 	return strings.Join(slices.Compact(lines), "\n")
 }

@@ -26,7 +26,8 @@ func newForgetCommand(c *cli.Daemon) *cobra.Command {
 waits while that node is down, drained or removed, and when the data has vanished from the node;
 orch why TASK names the volume. After this command the task uses another node's copy, or starts
 with an empty volume. If the node has another directory in the volume's place, the task gets that.
-If the volume has a backup, use orch volume restore instead.
+If the volume has a backup, use orch volume restore instead. VOLUME may also be the path of a
+directory that a task waits for.
 
 For a mirrored volume, the command is refused while a current second copy can take over. After the
 cluster was recovered or restored, a mirror's tasks wait for the nodes of both copies. The command
