@@ -199,6 +199,16 @@ func TestDirectoryThatSomeNodesHave(t *testing.T) {
 	d.runsOn("a.1 n3", "b.1 n3", "c.1 waits", "web.1 n1", "web.2 n1")
 }
 
+// The user has copied the project to all nodes.
+func TestWritersOfAPreparedDirectoryRunTogether(t *testing.T) {
+	d := newDisks(t)
+	for node := range d.paths {
+		d.mkdir(node, "/srv/none/d", false)
+	}
+	d.do(d.stack(mounting("a", "./d:/data"), mounting("b", "./d:/data")))
+	d.runsOn("a.1 n1", "b.1 n1")
+}
+
 func TestDatabaseWithFilesOnSeveralNodes(t *testing.T) {
 	d := newDisks(t)
 	d.mkdir("n1", "/srv/none/d", true)

@@ -13,20 +13,45 @@ import (
 	"github.com/orch-dev/orch/pkg/docker/internal/dockerd"
 )
 
-// createSources creates the directories in t.Creates. It first looks for the task's other paths: one of them may be a
-// parent whose disk is missing, and must not come back empty.
-func (e *Engine) createSources(ctx context.Context, t *api.Task) error {
+// createSources creates the missing directories of t.Creates, and returns them. It first looks for the task's other paths:
+// one of them may be a parent whose disk is missing, and must not come back empty.
+func (e *Engine) createSources(ctx context.Context, t *api.Task) (created []string, _ error) {
+	if len(t.Creates) == 0 {
+		return nil, nil
+	}
 	for _, m := range t.Spec.Mounts {
-		if len(t.Creates) == 0 || m.Type != api.MountBind || slices.Contains(t.Creates, m.Source) || m.IsDockerSocket() || m.IsClusterSocket() {
-			continue
-		}
-		if _, err := os.Stat(m.Source); os.IsNotExist(err) {
-			return fmt.Errorf("bind source path does not exist: %s", m.Source)
+		isSocket := m.IsDockerSocket() || m.IsClusterSocket() // the node puts its own in their place
+		if m.Type == api.MountBind && !isSocket && !slices.Contains(t.Creates, m.Source) && isMissing(m.Source) {
+			return nil, fmt.Errorf("bind source path does not exist: %s", m.Source)
 		}
 	}
-	for _, path := range t.Creates {
+	created = slices.DeleteFunc(slices.Clone(t.Creates), func(path string) bool { return !isMissing(path) })
+	for _, path := range created {
 		if err := e.CreateSource(ctx, path); err != nil {
-			return fmt.Errorf("create the directory of a bind mount: %w", err)
+			return nil, fmt.Errorf("create the directory of a bind mount: %w", err)
+		}
+	}
+	return created, nil
+}
+
+func isMissing(path string) bool {
+	_, err := os.Stat(path)
+	return os.IsNotExist(err)
+}
+
+// ownSources gives new directories to the user of a task's container, which must exist. A service that sets their owners
+// under Compose runs only once, and not on each node that gets a directory for logs.
+func (e *Engine) ownSources(ctx context.Context, t *api.Task, container string, created []string) error {
+	if len(created) == 0 {
+		return nil
+	}
+	runsAs, owners, err := e.runsAs(ctx, t, container)
+	if err != nil {
+		return err
+	}
+	for _, path := range created {
+		if err := owners.chown(path, uint32(runsAs.Uid), uint32(runsAs.Gid)); err != nil {
+			return fmt.Errorf("give %s to the user of the container: %w", path, err)
 		}
 	}
 	return nil
@@ -37,9 +62,6 @@ func (e *Engine) createSources(ctx context.Context, t *api.Task) error {
 func (e *Engine) CreateSource(ctx context.Context, path string) error {
 	if err := nodeMounts.check(path); err != nil {
 		return err
-	}
-	if _, err := os.Stat(path); err == nil {
-		return nil
 	}
 	res, err := e.cli().Info(ctx, client.InfoOptions{})
 	if err != nil {

@@ -32,7 +32,8 @@ func (e *Engine) StartTask(ctx context.Context, t *api.Task) error {
 	if err := nodeMounts.checkTask(t); err != nil {
 		return err
 	}
-	if err := e.createSources(ctx, t); err != nil {
+	created, err := e.createSources(ctx, t)
+	if err != nil {
 		return err
 	}
 	if err := e.createSubpaths(ctx, t); err != nil {
@@ -70,6 +71,9 @@ func (e *Engine) StartTask(ctx context.Context, t *api.Task) error {
 	found, err := e.create(ctx, t, opts)
 	unlock()
 	if err != nil {
+		return dockerd.ForUsers(err)
+	}
+	if err := e.ownSources(ctx, t, opts.Name, created); err != nil {
 		return dockerd.ForUsers(err)
 	}
 	if found != nil && found.Status != container.StateCreated || t.Spec.Attended != nil { // Attend starts it

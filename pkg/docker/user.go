@@ -26,15 +26,7 @@ func (e *Engine) ownFiles(ctx context.Context, t *api.Task, container string) er
 	if !slices.ContainsFunc(t.Spec.Files, ofTask) {
 		return nil
 	}
-	res, err := e.cli().ContainerInspect(ctx, container, client.ContainerInspectOptions{})
-	if err != nil {
-		return err
-	}
-	runsAs, err := e.userOf(ctx, res.Container.ID, res.Container.Config.User)
-	if err != nil {
-		return err
-	}
-	owners, err := e.ownersOf(ctx, t)
+	runsAs, owners, err := e.runsAs(ctx, t, container)
 	if err != nil {
 		return err
 	}
@@ -53,6 +45,20 @@ func (e *Engine) ownFiles(ctx context.Context, t *api.Task, container string) er
 		}
 	}
 	return nil
+}
+
+// runsAs returns the user of one of a task's containers, and how the node calls the task's users.
+func (e *Engine) runsAs(ctx context.Context, t *api.Task, container string) (*user.ExecUser, owners, error) {
+	res, err := e.cli().ContainerInspect(ctx, container, client.ContainerInspectOptions{})
+	if err != nil {
+		return nil, owners{}, err
+	}
+	found, err := e.userOf(ctx, res.Container.ID, res.Container.Config.User)
+	if err != nil {
+		return nil, owners{}, err
+	}
+	onNode, err := e.ownersOf(ctx, t)
+	return found, onNode, err
 }
 
 // userOf returns the IDs of a container's user, which may be named as in /etc/passwd and /etc/group of

@@ -23,7 +23,7 @@ func PlanDeparture(snap *api.Snapshot, node *api.Node, fate api.VolumeFate) ([]a
 	if len(lost) == 0 || fate != api.VolumesKept {
 		return changes, err
 	}
-	refusal := strings.Join(lost, ". ") + ". Otherwise give --abandon-volumes to start on any node without the files, or --await-volumes to wait until you have chosen a node"
+	refusal := strings.Join(lost, ".\n") + ". Otherwise give --abandon-volumes to start on any node without the files, or --await-volumes to wait until you have chosen a node"
 	if api.CodeOf(err) == api.CodeDataLoss { // the service must be free before its volumes can move
 		return nil, api.Errorf(api.CodeDataLoss, "%s.\n%v", refusal, err)
 	}

@@ -107,13 +107,16 @@ func (j *judgement) judge(svc *api.Service, m *api.Mount) {
 	if isNew {
 		j.findFiles(svc, m, at)
 	}
-	if len(at.lack) == 0 {
+	if isNew && len(at.have) > 1 && j.hasSecondWriter(svc, m) {
+		d.Made = true
+	} else if len(at.lack) == 0 {
 		return
 	}
 	mayCreate := d.Made || slices.Contains(j.MayCreate, m.Source) && !isFile(source)
 	isNowhere := len(at.have) == 0
 	used := j.usedOn(svc, m)
 	switch {
+	case len(at.lack) == 0:
 	case slices.Contains(at.lack, used):
 		j.refuseVanished(svc, m, []api.NodeID{used})
 	case isNowhere && used != "": // the node with the data is away
@@ -140,6 +143,16 @@ func (j *judgement) judge(svc *api.Service, m *api.Mount) {
 	} else if d.Made {
 		j.records[source] = directory{Made: true}
 	}
+}
+
+// hasSecondWriter reports whether a directory would hold a single replica, and also that of another new service of its stack.
+// On two nodes, each would miss the other's files. So orch keeps them together, as if it had created the directory.
+func (j *judgement) hasSecondWriter(svc *api.Service, m *api.Mount) bool {
+	isSecond := func(u user) bool {
+		isOther := u.service.ID != svc.ID && u.service.Stack == svc.Stack && u.mount.Source == m.Source
+		return isOther && j.holdsItsReplica(u.service, u.mount) && !j.hadPath(u.service, nodePathOf(m))
+	}
+	return svc.Stack != "" && !isFile(m.Source) && j.holdsItsReplica(svc, m) && slices.ContainsFunc(j.usersAround(m.Source), isSecond)
 }
 
 // hadPath reports whether a service has mounted a path before the change.

@@ -13,7 +13,7 @@ import (
 type directory struct {
 	// Nodes are known to have the path, sorted. A path with placeholders has none.
 	Nodes []api.NodeID `json:"nodes,omitempty"`
-	// Made is set if orch creates the directory. It stays set, also once every node has the path.
+	// Made is set if orch creates the directory, and keeps its users together. It stays set, also once every node has the path.
 	Made bool `json:"made,omitempty"`
 	// Used are the nodes on which such a directory has had files or a task, sorted. They stay if it vanishes.
 	Used []api.NodeID `json:"used,omitempty"`

@@ -213,7 +213,7 @@ func (c *converter) specsWith(parts []part) (specs []api.ServiceSpec) {
 	for _, svc := range c.services() {
 		spec, isChanged := svc.Spec, false
 		for _, m := range svc.Spec.Task.Mounts {
-			for _, next := range replacements(svc, m, parts) {
+			for _, next := range replacements(svc, c.before.Services[svc.ID], m, parts) {
 				spec.Task.Mounts, isChanged = withMount(spec.Task.Mounts, next), true
 			}
 		}
@@ -226,7 +226,8 @@ func (c *converter) specsWith(parts []part) (specs []api.ServiceSpec) {
 
 // replacements returns the mounts that give a service the files that it has seen through a bind mount. A part below the
 // mount's path is mounted inside it. A mount such as / or /srv is for watching the node, and stays as it is.
-func replacements(svc *api.Service, m api.Mount, parts []part) (mounts []api.Mount) {
+// So does the read-only code of a service that has its own mounts for its data below that. deployed is svc before any change.
+func replacements(svc, deployed *api.Service, m api.Mount, parts []part) (mounts []api.Mount) {
 	if m.Type != api.MountBind || svc.Spec.Mode.Global() {
 		return nil
 	}
@@ -235,7 +236,9 @@ func replacements(svc *api.Service, m api.Mount, parts []part) (mounts []api.Mou
 			mounts = []api.Mount{{Type: api.MountVolume, Source: p.volume, Subpath: path.Join(p.subpath, rest), Target: m.Target, ReadOnly: m.ReadOnly}}
 		}
 	}
-	if len(mounts) == 0 && strings.Count(path.Clean(m.Source), "/") < 2 {
+	isOwnData := func(o api.Mount) bool { return o.Type == api.MountBind && !o.ReadOnly && isWithin(o.Source, m.Source) }
+	isCode := m.ReadOnly && slices.ContainsFunc(deployed.Spec.Task.Mounts, isOwnData)
+	if len(mounts) == 0 && (isCode || strings.Count(path.Clean(m.Source), "/") < 2) {
 		return nil
 	}
 	for _, p := range parts {

@@ -47,6 +47,8 @@ func TestOverrideReplacesDirectories(t *testing.T) {
 		}},
 		"data in read-only code": {"web: {image: web, volumes: ['/srv/app/up:/up']}, proxy: {image: proxy, volumes: ['/srv/app:/www:ro']}", "28.1",
 			[]string{"blog_proxy: /srv/app at /www, read-only", "blog_proxy: blog_web-up at /www/up, read-only", "blog_web: blog_web-up at /up"}},
+		"data beside its own code": {"web: {image: web, volumes: ['/srv/app:/app:ro', '/srv/app/up:/up']}, db: {image: db, volumes: ['/srv/app/db:/db']}", "28.1",
+			[]string{"blog_db: blog_db at /db", "blog_web: /srv/app at /app, read-only", "blog_web: blog_web-up at /up"}},
 		"a file": {"web: {image: web, volumes: ['/srv/app.db:/app/app.db']}", "28.1", []string{"blog_web: blog_web-app.db/app.db at /app/app.db"}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/orch-dev/orch/pkg/lab"
 )
 
-// A compose file with ./data runs unchanged, and its tasks wait for their data. The lab's nodes have one file system, so
+// A compose file with ./data runs unchanged, also with another user than root, and its tasks wait for their data. The lab's nodes have one file system, so
 // only orch's records keep the tasks on their node.
 func TestDirectories(t *testing.T) {
 	t.Parallel()
@@ -18,8 +18,8 @@ func TestDirectories(t *testing.T) {
 	d := &desk{cluster: newCluster(t, lab.Options{Nodes: 2, Managers: 1, Datapath: lab.DatapathTC}), dir: t.TempDir(), env: []string{"IMAGE=" + image}}
 	const file = `
 services:
-  app: {image: $IMAGE, ports: ["8080:8080"], environment: [DATA=/app/note], volumes: ["./data:/app"], tmpfs: [/var/lib/postgresql/data], deploy: {update_config: {monitor: 0s}}}
-  reader: {image: $IMAGE, volumes: ["./data:/app:ro"], tmpfs: [/var/lib/postgresql/data]}
+  app: {image: $IMAGE, user: "1001", ports: ["8080:8080"], environment: [DATA=/app/note], volumes: ["./data:/app"], tmpfs: [/var/lib/postgresql/data], deploy: {update_config: {monitor: 0s}}}
+  reader: {image: $IMAGE, user: "1001", volumes: ["./data:/app:ro"], tmpfs: [/var/lib/postgresql/data]}
   db: {image: $IMAGE, ports: ["8081:8080"]}
 `
 	write := func() { mustDo(t, os.WriteFile(filepath.Join(d.dir, "compose.yaml"), []byte(file), 0o644)) }
