@@ -2,6 +2,7 @@ package change
 
 import (
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -19,7 +20,7 @@ func warnAnonymous(snap *api.Snapshot, svc *api.Service) []string {
 	if stays || svc.Spec.Mode.Global() || svc.Spec.Task.Attended != nil {
 		return nil
 	}
-	targets := anonymousTargets(find.Tasks(snap, svc.ID))
+	targets := anonymousTargets(&svc.Spec, find.Tasks(snap, svc.ID))
 	targets = slices.DeleteFunc(targets, func(target string) bool { return replacesAnonymous(&svc.Spec.Task, target) })
 	if len(targets) == 0 || len(find.Candidates(snap, &svc.Spec)) < 2 {
 		return nil
@@ -34,13 +35,22 @@ func isWaitedFor(m api.Mount) bool {
 	return m.Type == api.MountVolume && m.Source != "" && !m.Shared && !strings.Contains(m.Source, "Node.")
 }
 
-// anonymousTargets returns the mount points of the anonymous volumes of running tasks that may have files.
-func anonymousTargets(tasks []*api.Task) (targets []string) {
+// anonymousTargets returns the mount points of a service's anonymous volumes: the volumes in its spec, and those of its
+// running tasks that may have files. It leaves out those that only keep a bind mount from hiding the image's files.
+func anonymousTargets(spec *api.ServiceSpec, tasks []*api.Task) (targets []string) {
+	for _, m := range spec.Task.Mounts {
+		if m.Type == api.MountVolume && m.Source == "" {
+			targets = append(targets, m.Target)
+		}
+	}
 	for _, t := range tasks {
 		if isLive(t) {
 			targets = append(targets, t.Status.AnonymousData().All()...)
 		}
 	}
+	targets = slices.DeleteFunc(targets, func(target string) bool {
+		return slices.ContainsFunc(spec.Task.Mounts, func(m api.Mount) bool { return isBind(m) && strings.HasPrefix(target, path.Clean(m.Target)+"/") })
+	})
 	slices.Sort(targets)
 	return slices.Compact(targets)
 }

@@ -75,8 +75,9 @@ func (f *forecast) volumes() (uses []api.VolumeUse) {
 			use := api.VolumeUse{Volume: c.volume, Anonymous: c.service != "", Node: f.hostname(c.node), Service: e.task.ServiceName}
 			m, _ := api.Mirrors.Get(f.snap, c.volume) // the deploy's check reports the error
 			old, _ := api.Mirrors.Get(f.before, c.volume)
+			hasSwitched := m != nil && m.Made && m.Primary.Node != c.node
 			switch mirrored := m != nil && old != nil && old.Made; {
-			case e.verb == api.StepStop && (mirrored && m.Primary.Node != c.node || used[c] || f.partial || f.opened(c, e.round)):
+			case e.verb == api.StepStop && (hasSwitched || used[c] || f.partial || f.opened(c, e.round)):
 				continue
 			case e.verb == api.StepStop && use.Anonymous && f.plan.isImported(c.service, c.volume):
 				continue
