@@ -63,7 +63,7 @@ func routed(name string, routes ...string) api.ServiceSpec {
 // features returns the features of a manager. Their parts for nodes do not run.
 func features() feature.List {
 	forecaster := &risks.Forecaster{Config: risks.Config{
-		Addresses: addresses.NewKeeper(addresses.Config{}).Entries, Stores: backups.Locator{}.Stores, OfferMirrors: mirrors.Offer, Targets: notify.HasTargets,
+		Addresses: addresses.NewKeeper(addresses.Config{}).Entries, Stores: backups.Locator{}.Stores, OfferMirrors: mirrors.Offer, FailingBackups: backups.FailingOnMirrors, Targets: notify.HasTargets,
 	}}
 	return feature.List{deployers.New(), addresses.New(addresses.NewKeeper(addresses.Config{})), addresshooks.New(addresshooks.Config{}), volumes.New(volumes.Config{}), mirrors.New(mirrors.NewKeeper(mirrors.Config{})), backups.New(backups.Config{}), builder.New(builder.Config{}), frontdoor.New(frontdoor.Config{}), imagegc.New(imagegc.Config{Releases: releases.List}), jobs.New(), netrules.New(netrules.Config{}), judge.New(judge.Config{}), notify.New(notify.Config{}), webui.New(webui.Config{}), dockerapi.New(dockerapi.NewServer(dockerapi.Config{})), risks.New(forecaster), reboots.New(&reboots.Machine{}, forecaster.Input), releases.New()}
 }

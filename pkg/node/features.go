@@ -33,7 +33,7 @@ import (
 // listFeatures returns all features of orch, each with what it needs from this node. A new one is added here.
 func (m *member) listFeatures() feature.List {
 	forecaster := &risks.Forecaster{Config: risks.Config{
-		Addresses: m.addresses.Entries, OfferMirrors: mirrors.Offer, Targets: notify.HasTargets,
+		Addresses: m.addresses.Entries, OfferMirrors: mirrors.Offer, FailingBackups: backups.FailingOnMirrors, Targets: notify.HasTargets,
 		Stores: backups.Locator{Lookup: net.DefaultResolver.LookupNetIP, ServesHost: frontdoor.ServesHost}.Stores,
 	}}
 	return feature.List{

@@ -49,6 +49,8 @@ type Facts struct {
 	Holders   map[string][]api.NodeID
 	Addresses []api.AddressEntry
 	Stores    []Store
+	// FailingBackups has the mirrored volumes whose last attempt at a backup has failed.
+	FailingBackups []string
 	// Notifies is set if a target gets messages. Heartbeat is set if a target notices their absence.
 	Notifies, Heartbeat bool
 	// Unanswered has the hostnames of the nodes that have not told which images they have.

@@ -55,6 +55,10 @@ func TestForecast(t *testing.T) {
 			"n1 and n2 | no-backup | blog_db loses its data: no backup of blog_db | `orch risks blog --compose`",
 			"n1 | restart | blog_db is down until it has started on n2",
 		}},
+		"a mirror whose backups fail": {file: mirrored, then: func(c *cluster) { c.FailingBackups = []string{"blog_db"} }, want: []string{
+			"n1 and n2 | no-backup | blog_db loses its data: no backup of blog_db | its backup fails: see `orch doctor`",
+			"n1 | restart | blog_db is down until it has started on n2",
+		}},
 		"a mirror whose backups have ended": {file: mirrored, then: func(c *cluster) { c.backUp(5 * time.Hour) }, want: []string{
 			"n1 and n2 | no-backup | blog_db loses the last 5h of blog_db, and no further backup is scheduled | `orch risks blog --compose`",
 			"n1 | restart | blog_db is down until it has started on n2",

@@ -72,6 +72,8 @@ func missingBackups(in Input) (risks []api.Risk) {
 			case last != nil:
 				r.Then = svc.Spec.Name + " loses its data: " + withoutFiles(in, last)
 				r.Fix = "if it should have files, check the path at which it is mounted"
+			case slices.Contains(in.FailingBackups, m.Volume):
+				r.Fix = "its backup fails: see `orch doctor`"
 			case v.Policy != nil:
 				r.Fix, r.Passing = "wait for the first one, or `orch volume backup "+m.Volume+"`", true
 			}

@@ -158,7 +158,7 @@ func noNames(context.Context, string, string) ([]netip.Addr, error) { return nil
 
 func (d *daemon) newForecaster() *risks.Forecaster {
 	return &risks.Forecaster{Config: risks.Config{
-		Addresses: d.addresses.Entries, OfferMirrors: mirrors.Offer, Targets: notify.HasTargets,
+		Addresses: d.addresses.Entries, OfferMirrors: mirrors.Offer, FailingBackups: backups.FailingOnMirrors, Targets: notify.HasTargets,
 		Stores: backups.Locator{Lookup: noNames, ServesHost: frontdoor.ServesHost}.Stores,
 	}}
 }

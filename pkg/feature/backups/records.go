@@ -156,3 +156,11 @@ func commitInBatches[T any](ctx context.Context, s *server, items []T, plan func
 	}
 	return nil
 }
+
+// FailingOnMirrors returns the mirrored volumes whose last attempt at a backup has failed, sorted.
+func FailingOnMirrors(snap *api.Snapshot) []string {
+	return slices.DeleteFunc(api.SortedKeys(api.Mirrors.Encoded(snap)), func(name string) bool {
+		s, _ := statusRecords.Get(snap, volume.CopyKey(name, 1, "")) // an unreadable record is a problem of its own
+		return s == nil || s.Backup.Failures == 0
+	})
+}

@@ -32,6 +32,7 @@ func (f *Forecaster) Input(m *feature.Manager) risk.Input {
 		}
 	}
 	in.Addresses, _ = f.Addresses(in.Snapshot, m.Now()) // the addresses report an unreadable record
+	in.FailingBackups = f.FailingBackups(in.Snapshot)
 	in.Notifies, in.Heartbeat = f.Targets(in.Snapshot)
 	return in
 }

@@ -28,6 +28,8 @@ type Config struct {
 	// Stores and OfferMirrors may ask the nodes.
 	Stores       func(context.Context, *feature.Manager) []risk.Store
 	OfferMirrors func(ctx context.Context, m *feature.Manager, snap *api.Snapshot, stack string, volumes []string) map[string]risk.MirrorOffer
+	// FailingBackups returns the mirrored volumes whose backups fail.
+	FailingBackups func(*api.Snapshot) []string
 	// Targets reports whether a target gets messages, and whether one gets heartbeats.
 	Targets func(*api.Snapshot) (messages, heartbeats bool)
 }
