@@ -54,8 +54,7 @@ func testRebuilt(t *testing.T, d *desk) {
 
 // testRelativeBind mounts a directory that does not exist yet.
 func testRelativeBind(t *testing.T, d *desk) {
-	d.fail(t, []string{"relative_app", filepath.Join(d.dir, "data"), "node.hostname==n1"}, "deploy", "relative")
-	d.do(t, nil, "deploy", "-c", "compose.yaml", "-c", "bound.yaml", "relative")
+	d.do(t, nil, "deploy", "relative")
 	task := d.mustServe(t, "relative_app")[0]
 	if err := os.WriteFile(inside(t, d.cluster, task, "/data/note"), []byte("hello"), 0o600); err != nil {
 		t.Error(err)

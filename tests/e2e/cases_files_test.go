@@ -16,9 +16,9 @@ func init() {
 // testServiceNameDots has services with the names of hosts, an override file with a name of its own
 // kind, a variable that is given twice, and one without a value.
 func testServiceNameDots(t *testing.T, d *desk) {
-	out := d.do(t, []string{"MAILER is given twice", "dots_siem.manager: created"}, "deploy", "dots")
-	if strings.Contains(out, "VERSION") {
-		t.Errorf("a variable without a value is no reason to warn:\n%s", out)
+	out := d.do(t, []string{"dots_siem.manager: created"}, "deploy", "dots")
+	if strings.Contains(out, "VERSION") || strings.Contains(out, "MAILER") {
+		t.Errorf("a variable that has no value, or is given twice, is no reason to warn:\n%s", out)
 	}
 	d.mustServe(t, "dots_siem.indexer")
 	manager := d.mustServe(t, "dots_siem.manager")[0]

@@ -7,7 +7,9 @@ services:
     volumes: ["${HOLD_DIR}:/hold"]
     stop_grace_period: 1s
     x-orch: {singleton: true}
-    deploy: {update_config: {monitor: 0s}}
+    deploy:
+      labels: [orch.writers=many] # all nodes have this directory, so it holds no task
+      update_config: {monitor: 0s}
   two:
     <<: *lone
     command: [hold, /hold/lone_two]

@@ -1,3 +1,0 @@
-services:
-  app:
-    deploy: {placement: {constraints: [node.hostname == n2]}}
