@@ -28,7 +28,7 @@ services:
 	}
 	write()
 	data := filepath.Join(d.dir, "data")
-	d.do(t, nil, "node", "pause", "n1")
+	d.do(t, nil, "node", "update", "--availability", "pause", "n1")
 	d.do(t, []string{data + " on n2: shop_app starts with an empty one"}, "deploy", "--plan", "shop")
 	deploy()
 	for _, port := range []int{8080, 8081} {
