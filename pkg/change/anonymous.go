@@ -36,7 +36,8 @@ func isWaitedFor(m api.Mount) bool {
 }
 
 // anonymousTargets returns the mount points of a service's anonymous volumes: the volumes in its spec, and those of its
-// running tasks that may have files. It leaves out those that only keep a bind mount from hiding the image's files.
+// running tasks that may have files. It leaves out a volume inside a bind mount, such as /app/node_modules in /app:
+// that volume only has the image's own files.
 func anonymousTargets(spec *api.ServiceSpec, tasks []*api.Task) (targets []string) {
 	for _, m := range spec.Task.Mounts {
 		if m.Type == api.MountVolume && m.Source == "" {

@@ -149,7 +149,7 @@ func overlaps(a, b api.ImportSource) bool {
 }
 
 // importOf returns the import for the exchanges of one volume, or nil. A path that no service writes to is not copied.
-// Its writers decide on which node it is, also those that get another volume.
+// The import runs on the node of the services that write to its paths, even if these services get another volume.
 func importOf(snap *api.Snapshot, own, all []exchange) *api.VolumeImport {
 	slices.SortStableFunc(own, func(a, b exchange) int { return cmp.Compare(a.source.Subpath, b.source.Subpath) })
 	v := &api.VolumeImport{Volume: own[0].volume, Stack: own[0].old.Stack, Together: true}

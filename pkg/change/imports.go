@@ -65,7 +65,7 @@ func (p *Plan) mayFill(v *api.VolumeImport) bool {
 }
 
 // otherWriters returns the further services of an import's stack that write to its sources, or to a directory above them.
-// A deploy stops no service of another stack: LeftOnSources finds those that share the files.
+// These services stop during the copy. Services of other stacks keep running; LeftOnSources lists the ones with the same files.
 func otherWriters(snap *api.Snapshot, v *api.VolumeImport) (ids []api.ServiceID) {
 	writes := func(m *api.Mount) bool {
 		return slices.ContainsFunc(v.Sources, func(s api.ImportSource) bool { return overlaps(s, api.ImportSource{Path: m.Source}) })
