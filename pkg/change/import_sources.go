@@ -58,7 +58,9 @@ func Imports(snap *api.Snapshot, specs []api.ServiceSpec) (imports []*api.Volume
 // takesImport reports whether a mount is one lasting volume in the engine's own directory.
 func takesImport(m api.Mount) bool {
 	isLocal := api.DriverName(m.Driver) == "" || m.Driver == "local"
-	return m.NamedVolume() && isLocal && len(m.DriverOptions) == 0 && !m.Shared && !m.IsCache() && !strings.Contains(m.Source, "{{")
+	isInEngine := isLocal && len(m.DriverOptions) == 0 && !m.Shared
+	isOneVolume := m.NamedVolume() && !strings.Contains(m.Source, "{{")
+	return isOneVolume && isInEngine && !m.IsCache()
 }
 
 // exchangesOf returns what a service exchanges for named volumes. A service of Docker's API starts empty, as in Swarm.
@@ -69,7 +71,9 @@ func exchangesOf(snap *api.Snapshot, old, next *api.Service) (found []exchange) 
 	data := home.DataDirectories(snap, old)
 	for _, m := range old.Spec.Task.Mounts {
 		to, mount := placeAt(next, m.Target)
-		if m.Type != api.MountBind || strings.Contains(m.Source, "{{") || mount == nil || !takesImport(*mount) {
+		wasOnePath := isBind(m) && !strings.Contains(m.Source, "{{")
+		getsVolume := mount != nil && takesImport(*mount)
+		if !wasOnePath || !getsVolume {
 			continue
 		}
 		found = append(found, exchange{
@@ -120,7 +124,9 @@ func anonymousVolumesOf(snap *api.Snapshot, svc *api.Service) (targets []string,
 	}
 	var last *api.Task
 	for _, t := range find.Tasks(snap, svc.ID) {
-		if t.Slot == 1 && t.NodeID != "" && t.Status.AnonymousVolumes != "" && (last == nil || t.CompareAge(last) > 0) {
+		hadVolumes := t.Slot == 1 && t.NodeID != "" && t.Status.AnonymousVolumes != ""
+		isNewest := last == nil || t.CompareAge(last) > 0
+		if hadVolumes && isNewest {
 			last = t
 		}
 	}
@@ -185,7 +191,8 @@ func importOf(snap *api.Snapshot, own, all []exchange) *api.VolumeImport {
 func addSource(v *api.VolumeImport, next api.ImportSource) bool {
 	for _, s := range v.Sources {
 		subpath, has := s.SubpathOf(&api.Mount{Type: api.MountBind, Source: next.Path})
-		if s == next || (next.Owner == "" && has && subpath == next.Subpath) {
+		isCopiedAlong := next.Owner == "" && has && subpath == next.Subpath // as a part of s
+		if s == next || isCopiedAlong {
 			return true
 		}
 		if s.Subpath == next.Subpath {

@@ -89,7 +89,9 @@ func (t *ties) reach(m member) bool {
 	if t.services[spec.Name] || t.services[spec.Task.NetworkMode.Owner()] || slices.ContainsFunc(spec.DependsOn, awaits) {
 		return true
 	}
-	return slices.ContainsFunc(m.volumes, t.hasVolume) || slices.ContainsFunc(spec.Task.Mounts, t.hasPath) || t.hasFileOf(spec) || m.svc.Previous != nil && t.hasFileOf(m.svc.Previous)
+	sharesData := slices.ContainsFunc(m.volumes, t.hasVolume) || slices.ContainsFunc(spec.Task.Mounts, t.hasPath)
+	sharesFile := t.hasFileOf(spec) || (m.svc.Previous != nil && t.hasFileOf(m.svc.Previous))
+	return sharesData || sharesFile
 }
 
 func (t *ties) hasVolume(name string) bool {

@@ -73,17 +73,12 @@ func (f *forecast) volumes() (uses []api.VolumeUse) {
 	for _, e := range f.events {
 		for _, c := range f.copiesOf(e.task) {
 			use := api.VolumeUse{Volume: c.volume, Anonymous: c.service != "", Node: f.hostname(c.node), Service: e.task.ServiceName}
-			m, _ := api.Mirrors.Get(f.snap, c.volume) // the deploy's check reports the error
-			old, _ := api.Mirrors.Get(f.before, c.volume)
-			hasSwitched := m != nil && m.Made && m.Primary.Node != c.node
-			switch mirrored := m != nil && old != nil && old.Made; {
-			case e.verb == api.StepStop && (hasSwitched || used[c] || f.partial || f.opened(c, e.round)):
-				continue
-			case e.verb == api.StepStop && use.Anonymous && f.plan.isImported(c.service, c.volume):
+			switch {
+			case e.verb == api.StepStop && (used[c] || f.goesOn(c, e.round)):
 				continue
 			case e.verb == api.StepStop:
 				use.Fate = api.VolumeLeft
-			case use.Anonymous || mirrored || existed[c] || volume.ImportOf(f.plan.after, c.volume) != nil || f.before.Nodes[c.node].Info.HasVolume(c.volume):
+			case use.Anonymous || existed[c] || f.hasData(c):
 				use.Fate = api.VolumeReused
 			default:
 				use.Fate = api.VolumeEmpty
@@ -98,6 +93,25 @@ func (f *forecast) volumes() (uses []api.VolumeUse) {
 		return cmp.Or(cmp.Compare(a.Service, b.Service), cmp.Compare(a.Volume, b.Volume), cmp.Compare(a.Node, b.Node))
 	})
 	return uses
+}
+
+// goesOn reports whether a copy's data may still be in use after its task has stopped in a round: on that node, on the
+// other node of a mirror, or in a new named volume.
+func (f *forecast) goesOn(c volumeCopy, round int) bool {
+	m, _ := api.Mirrors.Get(f.snap, c.volume) // the deploy's check reports the error
+	hasSwitched := m != nil && m.Made && m.Primary.Node != c.node
+	isImported := c.service != "" && f.plan.isImported(c.service, c.volume)
+	mayBeOpened := f.partial || f.opened(c, round)
+	return hasSwitched || isImported || mayBeOpened
+}
+
+// hasData reports whether a named volume has data on a node before a new task opens it.
+func (f *forecast) hasData(c volumeCopy) bool {
+	m, _ := api.Mirrors.Get(f.snap, c.volume) // the deploy's check reports the error
+	old, _ := api.Mirrors.Get(f.before, c.volume)
+	isMirrored := m != nil && old != nil && old.Made
+	getsFiles := volume.ImportOf(f.plan.after, c.volume) != nil
+	return isMirrored || getsFiles || f.before.Nodes[c.node].Info.HasVolume(c.volume)
 }
 
 // opened reports whether a task opens the copy after a round.
