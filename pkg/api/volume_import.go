@@ -48,6 +48,12 @@ func (s ImportSource) String() string {
 	return s.Path
 }
 
+// IsWithin reports whether a path is dir, or is below it.
+func IsWithin(name, dir string) bool {
+	rest, hasPrefix := strings.CutPrefix(path.Clean(name), strings.TrimSuffix(path.Clean(dir), "/"))
+	return hasPrefix && (rest == "" || rest[0] == '/')
+}
+
 // PathBelow returns the part of a path that is below dir, which is empty for dir itself. It returns false for a path
 // outside dir.
 func PathBelow(name, dir string) (rest string, isWithin bool) {

@@ -21,7 +21,7 @@ func hasOtherPurpose(target string) bool {
 func isNearData(target string) bool { return isWithinAny(target, "/var/lib", "/data", "/bitnami") }
 
 func isWithinAny(name string, dirs ...string) bool {
-	return slices.ContainsFunc(dirs, func(dir string) bool { return isWithin(name, dir) })
+	return slices.ContainsFunc(dirs, func(dir string) bool { return api.IsWithin(name, dir) })
 }
 
 // namesSettings reports whether the command of a MongoDB names a file of settings.
@@ -91,7 +91,7 @@ func mayBeMisplaced(t *api.Task) bool {
 	return hasSigns && slices.ContainsFunc(fileProducts, func(p *Product) bool { return p.isNamedIn(t.Spec.Image) })
 }
 
-func inPostgresHome(target string) bool { return isWithin(target, postgresHome) }
+func inPostgresHome(target string) bool { return api.IsWithin(target, postgresHome) }
 
 // HasLeft reports whether a task runs a server that is told to write to a mount, and not to its anonymous volume at target.
 func HasLeft(t *api.Task, target string) bool {
@@ -150,11 +150,6 @@ func mountAt(spec *api.TaskSpec, target string) *api.Mount {
 	return nil
 }
 
-// isWithin reports whether a path is dir, or is below it.
-func isWithin(name, dir string) bool {
-	return strings.HasPrefix(path.Clean(name)+"/", strings.TrimSuffix(path.Clean(dir), "/")+"/")
-}
-
 // meantMount returns the mount that the user seems to have made for the database, or nil. It prefers an empty volume.
 func (l layout) meantMount() (meant *api.Mount) {
 	if l.declared != nil {
@@ -183,7 +178,7 @@ func (l layout) holder() (target string) {
 		targets = append(targets, path.Clean(m.Target))
 	}
 	for _, other := range targets {
-		if isWithin(l.dir, other) && len(other) > len(target) {
+		if api.IsWithin(l.dir, other) && len(other) > len(target) {
 			target = other
 		}
 	}
@@ -201,7 +196,7 @@ func (l layout) strayVolume(meant *api.Mount) string {
 	}
 	declaredIsUsed := l.declared != nil && l.files.Filled.Has(l.declared.Target)
 	for _, target := range l.anonymous {
-		hidesDeclared := l.declared != nil && isWithin(target, l.declared.Target)
+		hidesDeclared := l.declared != nil && api.IsWithin(target, l.declared.Target)
 		isUsedInstead := l.files.Filled.Has(target) && !declaredIsUsed && !l.mayBeFromShell(target, meant)
 		if productAt(target) != nil && (hidesDeclared || isUsedInstead) {
 			return target
@@ -213,7 +208,7 @@ func (l layout) strayVolume(meant *api.Mount) string {
 // mayBeFromShell reports whether the files at target may be those of MongoDB's shell, and not a database. The task may
 // then be a tool, or its settings may name the meant mount.
 func (l layout) mayBeFromShell(target string, meant *api.Mount) bool {
-	meantIsUnused := meant != nil && (l.files.Empty.Has(meant.Target) || isWithin(target, meant.Target))
+	meantIsUnused := meant != nil && (l.files.Empty.Has(meant.Target) || api.IsWithin(target, meant.Target))
 	if target != mongoDir || meantIsUnused {
 		return false
 	}
@@ -226,7 +221,7 @@ func (l layout) mayFillMount() bool {
 		return l.holder() != ""
 	}
 	isBitnamiImage := strings.Contains(l.spec.Image, "bitnami")
-	suitsImage := isBitnamiImage == isWithin(l.declared.Target, "/bitnami")
+	suitsImage := isBitnamiImage == api.IsWithin(l.declared.Target, "/bitnami")
 	mountsSettings := slices.ContainsFunc(l.spec.Mounts, func(m api.Mount) bool { return hasSettings(m.Target) })
 	return suitsImage && !mountsSettings
 }

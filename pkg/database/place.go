@@ -63,7 +63,7 @@ func Relocated(home *AnonymousVolume, old, next *api.Service) (Relocation, bool)
 	r := Relocation{Anonymous: home}
 	if after, isMounted := mountedDirectory(next); isMounted {
 		r.To = after.place()
-	} else if m := mountAt(&next.Spec.Task, home.Path); m != nil && isWithin(dirOf(next), home.Path) {
+	} else if m := mountAt(&next.Spec.Task, home.Path); m != nil && api.IsWithin(dirOf(next), home.Path) {
 		r.To = Data{Mount: m}.Of(taskOf(next, api.SlotKey{Slot: 1}), nil).place()
 	}
 	return r, true

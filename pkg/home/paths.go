@@ -34,21 +34,15 @@ var systemFiles = []string{
 // IsOfSystem reports whether a path is one that every machine has for itself.
 func IsOfSystem(source string) bool {
 	source = path.Clean(source)
-	isTree := func(dir string) bool { return isWithin(source, dir) && !isWithin(source, removableDisks) }
+	isTree := func(dir string) bool { return api.IsWithin(source, dir) && !api.IsWithin(source, removableDisks) }
 	return slices.Contains(systemDirs, source) || slices.Contains(systemFiles, source) || slices.ContainsFunc(systemTrees, isTree)
-}
-
-// isWithin reports whether a clean path is dir, or is below it.
-func isWithin(name, dir string) bool {
-	rest, is := strings.CutPrefix(name, dir)
-	return is && (rest == "" || rest[0] == '/')
 }
 
 // HasLogs reports whether a mount is a directory of logs. The program's path decides, because users name theirs freely.
 func HasLogs(m *api.Mount) bool {
 	target := path.Clean(m.Target)
 	name := path.Base(target)
-	return name == "log" || name == "logs" || path.Ext(name) == ".log" || isWithin(target, "/var/log") || isWithin(path.Clean(m.Source), "/var/log")
+	return name == "log" || name == "logs" || path.Ext(name) == ".log" || api.IsWithin(target, "/var/log") || api.IsWithin(path.Clean(m.Source), "/var/log")
 }
 
 // settingsEndings are the endings of files that programs only read, even from a writable mount. A name without an

@@ -153,7 +153,7 @@ func (s *State) isHomeOn(node api.NodeID, source string) bool {
 // isInHomeOn reports whether any service has data in a directory of a node that is or contains a path.
 func (s *State) isInHomeOn(node api.NodeID, source string) bool {
 	return slices.ContainsFunc(s.homesAround(source), func(h heldPath) bool {
-		return h.Node == node && !h.Abandoned && isWithin(path.Clean(source), path.Clean(h.Path))
+		return h.Node == node && !h.Abandoned && api.IsWithin(path.Clean(source), path.Clean(h.Path))
 	})
 }
 

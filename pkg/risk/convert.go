@@ -87,16 +87,11 @@ func (c *converter) outermostData() (outermost []string) {
 	}
 	slices.Sort(all)
 	for _, dir := range all {
-		if !slices.ContainsFunc(outermost, func(outer string) bool { return isWithin(dir, outer) }) {
+		if !slices.ContainsFunc(outermost, func(outer string) bool { return api.IsWithin(dir, outer) }) {
 			outermost = append(outermost, dir)
 		}
 	}
 	return outermost
-}
-
-func isWithin(name, dir string) bool {
-	_, is := api.PathBelow(name, dir)
-	return is
 }
 
 func (c *converter) misplaced(svc *api.Service) []*database.Misplaced {
@@ -179,7 +174,7 @@ func (c *converter) partsOf(dir string) (parts []part, _ error) {
 	for _, svc := range slices.Backward(c.services()) {
 		for _, m := range svc.Spec.Task.Mounts {
 			switch {
-			case m.Type != api.MountBind || !isWithin(m.Source, dir):
+			case m.Type != api.MountBind || !api.IsWithin(m.Source, dir):
 			case svc.Spec.Mode.Global() || strings.Contains(m.Source, "{{"):
 				return nil, fmt.Errorf("each task of %s has its own", svc.Spec.Name)
 			case slices.ContainsFunc(c.misplaced(svc), func(m *database.Misplaced) bool { return !m.InVolume }):
@@ -236,7 +231,9 @@ func replacements(svc, deployed *api.Service, m api.Mount, parts []part) (mounts
 			mounts = []api.Mount{{Type: api.MountVolume, Source: p.volume, Subpath: path.Join(p.subpath, rest), Target: m.Target, ReadOnly: m.ReadOnly}}
 		}
 	}
-	isOwnData := func(o api.Mount) bool { return o.Type == api.MountBind && !o.ReadOnly && isWithin(o.Source, m.Source) }
+	isOwnData := func(o api.Mount) bool {
+		return o.Type == api.MountBind && !o.ReadOnly && api.IsWithin(o.Source, m.Source)
+	}
 	isCode := m.ReadOnly && slices.ContainsFunc(deployed.Spec.Task.Mounts, isOwnData)
 	if len(mounts) == 0 && (isCode || strings.Count(path.Clean(m.Source), "/") < 2) {
 		return nil
@@ -244,7 +241,7 @@ func replacements(svc, deployed *api.Service, m api.Mount, parts []part) (mounts
 	for _, p := range parts {
 		rest, isBelow := api.PathBelow(p.path, m.Source)
 		target := path.Join(m.Target, rest)
-		isHidden := slices.ContainsFunc(svc.Spec.Task.Mounts, func(o api.Mount) bool { return isWithin(target, o.Target) && !isWithin(m.Target, o.Target) })
+		isHidden := slices.ContainsFunc(svc.Spec.Task.Mounts, func(o api.Mount) bool { return api.IsWithin(target, o.Target) && !api.IsWithin(m.Target, o.Target) })
 		if isBelow && rest != "" && !isHidden {
 			mounts = append(mounts, api.Mount{Type: api.MountVolume, Source: p.volume, Subpath: p.subpath, Target: target, ReadOnly: m.ReadOnly})
 		}
