@@ -247,25 +247,29 @@ func TestSharerThatDidNotRunKeepsTheOldNode(t *testing.T) {
 	d.runsOn("a.1 n3", "b.1 n3")
 }
 
-func TestStepKeepsTheOldNode(t *testing.T) {
-	d := newDisks(t)
-	file := func(version string, keys ...string) change.Deploy {
-		return d.stack(mounting("a", "./d:/data", append(keys, "environment: [V="+version+"]", "pre_start: [{command: [migrate]}]")...))
-	}
-	do := func(e change.Edit) {
-		d.do(e)
-		for _, task := range api.Sorted(d.snap().Tasks) {
-			if task.Status.State == api.TaskRunning && d.snap().Services[task.ServiceID].Spec.Mode.Job() {
-				status := task.Status
-				status.State = api.TaskComplete
-				d.report(task, status)
-			}
+// deployWithStep deploys a version of a service with a directory and a migration, and lets the migration complete.
+func (d *disks) deployWithStep(version string, keys ...string) {
+	d.do(d.stack(mounting("a", "./d:/data", append(keys, "environment: [V="+version+"]", "pre_start: [{command: [migrate]}]")...)))
+	for _, task := range api.Sorted(d.snap().Tasks) {
+		if task.Status.State == api.TaskRunning && d.snap().Services[task.ServiceID].Spec.Mode.Job() {
+			status := task.Status
+			status.State = api.TaskComplete
+			d.report(task, status)
 		}
-		d.settle()
 	}
-	do(file("1"))
+	d.settle()
+}
+
+// moveWithStep deploys that service on n1, and then moves it to n3 with its files.
+func (d *disks) moveWithStep() {
+	d.deployWithStep("1")
 	d.mkdir("n3", "/srv/none/d", true)
-	do(file("1", on("n3")))
+	d.deployWithStep("1", on("n3"))
+}
+
+func TestStepFollowsItsMovedService(t *testing.T) {
+	d := newDisks(t)
+	d.moveWithStep()
 	next := d.started
 	d.started = func(task *api.Task) {
 		if task.NodeID != "n3" {
@@ -273,7 +277,7 @@ func TestStepKeepsTheOldNode(t *testing.T) {
 		}
 		next(task)
 	}
-	do(file("2"))
+	d.deployWithStep("2")
 }
 
 func TestRenamedServiceWhileItsNodeIsDown(t *testing.T) {
@@ -360,26 +364,10 @@ func TestWaitedForNodeOfOneSlot(t *testing.T) {
 
 func TestUnpinningAfterTheOldNodeIsRemoved(t *testing.T) {
 	d := newDisks(t)
-	file := func(version string, keys ...string) change.Deploy {
-		return d.stack(mounting("a", "./d:/data", append(keys, "environment: [V="+version+"]", "pre_start: [{command: [migrate]}]")...))
-	}
-	do := func(e change.Edit) {
-		d.do(e)
-		for _, task := range api.Sorted(d.snap().Tasks) {
-			if task.Status.State == api.TaskRunning && d.snap().Services[task.ServiceID].Spec.Mode.Job() {
-				status := task.Status
-				status.State = api.TaskComplete
-				d.report(task, status)
-			}
-		}
-		d.settle()
-	}
-	do(file("1"))
-	d.mkdir("n3", "/srv/none/d", true)
-	do(file("1", on("n3")))
+	d.moveWithStep()
 	d.lose("n1")
-	do(change.RemoveNode{Node: "n1"})
-	do(file("2"))
+	d.do(change.RemoveNode{Node: "n1"})
+	d.deployWithStep("2")
 	d.runsOn("a.1 n3")
 }
 
