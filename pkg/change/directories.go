@@ -71,8 +71,7 @@ func (f *forecast) directories() (uses []api.VolumeUse) {
 				uses = append(uses, use)
 			}
 		}
-		nowhere := func(string) []api.NodeID { return nil }
-		for _, place := range after.Places(svc, e.task.Slot, nowhere) {
+		for _, place := range after.Places(svc, e.task.Slot, home.Nowhere) {
 			if place.Home != nil && place.Home.IsAnonymous() {
 				continue
 			}

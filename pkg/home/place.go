@@ -34,6 +34,9 @@ func (p *Place) WayOut() string {
 // Placed returns the nodes of the replicas that have got a node and have not ended, by the clean path of a bind mount.
 type Placed func(path string) []api.NodeID
 
+// Nowhere is the Placed of a cluster without tasks.
+func Nowhere(string) []api.NodeID { return nil }
+
 // Places returns the limits that a slot's data and paths put on its next task.
 func (s *State) Places(svc *api.Service, slot int, placed Placed) (places []Place) {
 	for _, h := range s.Of(svc, slot) {
@@ -53,6 +56,17 @@ func (s *State) Places(svc *api.Service, slot int, placed Placed) (places []Plac
 		}
 	}
 	return places
+}
+
+// LackedPath returns a path of a service that a node neither has nor can create; "" if there is none.
+// Directories with a home do not count.
+func (s *State) LackedPath(svc *api.Service, node api.NodeID) string {
+	for _, place := range s.Places(svc, 1, Nowhere) {
+		if place.Home == nil && !slices.Contains(place.Nodes, node) {
+			return place.Path
+		}
+	}
+	return ""
 }
 
 // nodesFor returns the nodes for a recorded path that has no home; none if any node will do.

@@ -19,6 +19,9 @@ func Incapable(snap *api.Snapshot, n *api.Node, services []*api.Service) string 
 		if v := p.lasting(svc, &svc.Spec.Task, 0); v != nil {
 			return v.sentence()
 		}
+		if path := p.homes().LackedPath(svc, n.ID); path != "" {
+			return "lacks the path " + path
+		}
 		all.add(&svc.Spec.Task.Reservations, 1)
 	}
 	if v := lacking(n, &amounts{}, &api.Resources{NanoCPUs: all.cpus, MemoryBytes: all.memory, Generic: all.generic}); v != nil {

@@ -1,9 +1,11 @@
 package mirrors
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/home"
 	"github.com/orch-dev/orch/pkg/volume"
 )
 
@@ -121,6 +123,19 @@ func TestPrimaryDoesNotStayOnANodeThatIsTooSmall(t *testing.T) {
 	w.set(ready, "c")
 	w.does("data", "b", volume.Mount, volume.EndJoin, volume.Release)
 	w.homeIs("data", "c")
+}
+
+func TestSecondCopyGoesToANodeWithTheServicesPaths(t *testing.T) {
+	w := newWorld(t, "data")
+	w.editService(func(s *api.ServiceSpec) {
+		s.Task.Mounts = append(slices.Clone(s.Task.Mounts), api.Mount{Type: api.MountBind, Source: "/srv/.env", Target: "/.env"})
+	})
+	asked := []string{"/srv/.env"}
+	answers := home.Answers{Asked: asked, ByNode: map[api.NodeID]*api.Paths{"a": {}, "b": {Paths: asked}, "c": {}}}
+	changes, _, err := home.Deploy{Before: w.snap, After: w.snap, Services: api.Sorted(w.snap.Services), Answers: answers}.Plan()
+	w.commit(changes, err)
+	w.lead()
+	w.has("data", "a=b next:c")
 }
 
 // The scheduler sends a task to the node that has one of its volumes, also if no task has used that volume yet.
