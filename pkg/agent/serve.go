@@ -65,25 +65,36 @@ func (w *chunkWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// ServePaths lets managers find the paths that are missing or empty on the node. A leader of 0.6.0 also creates them.
-func ServePaths(mux *rpc.Mux, look func(path string) (exists, isEmpty bool), create func(ctx context.Context, path string) error) {
+// PathKind is what a node has at a path.
+type PathKind int
+
+// The kinds of paths.
+const (
+	NoPath PathKind = iota
+	EmptyDirectory
+	FilledDirectory
+	File
+)
+
+// ServePaths tells managers what the node has at some paths. A leader of 0.6.0 also creates the missing ones.
+func ServePaths(mux *rpc.Mux, look func(path string) PathKind, create func(ctx context.Context, path string) error) {
 	rpc.Serve(mux, api.CallMissingPaths, func(ctx context.Context, req *api.Paths) (*api.Paths, error) {
-		missing := &api.Paths{}
+		answer := &api.Paths{}
 		for _, path := range req.Paths {
-			exists, isEmpty := look(path)
-			if isEmpty {
-				missing.Empty = append(missing.Empty, path)
-			}
-			if exists {
-				continue
-			}
-			if !req.Create {
-				missing.Paths = append(missing.Paths, path)
-			} else if err := create(ctx, path); err != nil {
-				return nil, err
+			switch kind := look(path); {
+			case kind == EmptyDirectory:
+				answer.Empty = append(answer.Empty, path)
+			case kind == File:
+				answer.Files = append(answer.Files, path)
+			case kind == NoPath && !req.Create:
+				answer.Paths = append(answer.Paths, path)
+			case kind == NoPath:
+				if err := create(ctx, path); err != nil {
+					return nil, err
+				}
 			}
 		}
-		return missing, nil
+		return answer, nil
 	})
 }
 

@@ -21,10 +21,12 @@ type disks struct {
 	*cluster
 	// paths says whether each path that exists has files.
 	paths map[api.NodeID]map[string]bool
+	// files are the paths that are no directories.
+	files []string
 }
 
 func newDisks(t testing.TB) *disks {
-	d := &disks{newCluster(t, 3, 1), map[api.NodeID]map[string]bool{"n1": {}, "n2": {}, "n3": {}}}
+	d := &disks{cluster: newCluster(t, 3, 1), paths: map[api.NodeID]map[string]bool{"n1": {}, "n2": {}, "n3": {}}}
 	for id := range d.paths {
 		d.changeNode(id, func(n *api.Node) { n.Info.Protocol = api.ThisProtocol })
 	}
@@ -77,6 +79,8 @@ func (d *disks) answers(asked []string) home.Answers {
 				answer.Paths = append(answer.Paths, name)
 			} else if !hasFiles {
 				answer.Empty = append(answer.Empty, name)
+			} else if slices.Contains(d.files, name) {
+				answer.Files = append(answer.Files, name)
 			}
 		}
 		answers.ByNode[id] = answer
@@ -123,15 +127,18 @@ func on(node string) string {
 func TestNewDirectories(t *testing.T) {
 	const reserve = "deploy: {resources: {reservations: {memory: 6g}}}"
 	for name, tt := range map[string]struct{ services, want []string }{
-		"each its own":      {[]string{mounting("a", "./a:/data"), mounting("b", "./b:/data")}, []string{"a.1 n1", "b.1 n2"}},
-		"a shared one":      {[]string{mounting("a", "./d:/data:ro"), mounting("b", "./d:/data")}, []string{"a.1 n1", "b.1 n1"}},
-		"nested ones":       {[]string{mounting("a", "./d/sub:/data"), mounting("b", "./d:/data:ro")}, []string{"a.1 n1", "b.1 n1"}},
-		"only read":         {[]string{mounting("a", "./d:/data:ro"), mounting("b", "./d:/data:ro")}, []string{"a.1 n1", "b.1 n2"}},
-		"replicas":          {[]string{mounting("a", "./d:/data", replicas(2))}, []string{"a.1 n1", "a.2 n1"}},
-		"logs":              {[]string{mounting("a", "./logs:/var/log/a", replicas(2))}, []string{"a.1 n1", "a.2 n2"}},
-		"one for each slot": {[]string{mounting("a", "./d{{.Task.Slot}}:/data", replicas(2))}, []string{"a.1 n1", "a.2 n2"}},
-		"database servers":  {[]string{postgres("db", "./d", replicas(2))}, []string{"db.1 n1", "db.2 n2"}},
-		"a global service":  {[]string{mounting("a", "./d:/data", "deploy: {mode: global}")}, []string{"a.0 n1", "a.0 n2", "a.0 n3"}},
+		"each its own":          {[]string{mounting("a", "./a:/data"), mounting("b", "./b:/data")}, []string{"a.1 n1", "b.1 n2"}},
+		"a shared one":          {[]string{mounting("a", "./d:/data:ro"), mounting("b", "./d:/data")}, []string{"a.1 n1", "b.1 n1"}},
+		"nested ones":           {[]string{mounting("a", "./d/sub:/data"), mounting("b", "./d:/data:ro")}, []string{"a.1 n1", "b.1 n1"}},
+		"only read":             {[]string{mounting("a", "./d:/data:ro"), mounting("b", "./d:/data:ro")}, []string{"a.1 n1", "b.1 n2"}},
+		"replicas":              {[]string{mounting("a", "./d:/data", replicas(2))}, []string{"a.1 n1", "a.2 n1"}},
+		"logs":                  {[]string{mounting("a", "./logs:/var/log/a", replicas(2))}, []string{"a.1 n1", "a.2 n2"}},
+		"logs among data":       {[]string{mounting("a", "./d/log:/log:ro"), mounting("b", "./d:/data", "depends_on: [a]")}, []string{"a.1 n1", "b.1 n1"}},
+		"a reader of such logs": {[]string{mounting("a", "./d:/data"), mounting("b", "./d/log:/log:ro")}, []string{"a.1 n1", "b.1 n1"}},
+		"logs that are data":    {[]string{mounting("a", "./d:/data"), mounting("b", "./d:/var/log/b")}, []string{"a.1 n1", "b.1 n1"}},
+		"one for each slot":     {[]string{mounting("a", "./d{{.Task.Slot}}:/data", replicas(2))}, []string{"a.1 n1", "a.2 n2"}},
+		"database servers":      {[]string{postgres("db", "./d", replicas(2))}, []string{"db.1 n1", "db.2 n2"}},
+		"a global service":      {[]string{mounting("a", "./d:/data", "deploy: {mode: global}")}, []string{"a.0 n1", "a.0 n2", "a.0 n3"}},
 		"a sharer's constraint": {
 			[]string{mounting("a", "./d:/data"), mounting("b", "./d:/data ./e:/more"), mounting("c", "./e:/data", on("n3"), "depends_on: [a]")},
 			[]string{"a.1 n3", "b.1 n3", "c.1 n3"},
@@ -282,6 +289,29 @@ func TestTasksThatADirectoryDoesNotHold(t *testing.T) {
 			if live := strings.Join(d.live(), "\n"); live == "" || strings.Contains(live, "waits") {
 				t.Errorf("after the loss of n1: %s", live)
 			}
+		})
+	}
+}
+
+func TestWritableFileIsDataOnlyByItsName(t *testing.T) {
+	for mount, want := range map[string]string{
+		"./site:/etc/nginx/site": "a.1 n2",
+		"./logo.png:/logo.png":   "a.1 n2",
+		"./state:/app/state.db":  "a.1 waits",
+		"./app.sqlite:/app/db":   "a.1 waits",
+	} {
+		t.Run(mount, func(t *testing.T) {
+			d := newDisks(t)
+			source, _, _ := strings.Cut(mount, ":")
+			d.files = []string{path.Join("/srv/none", source)}
+			for node := range d.paths {
+				d.mkdir(node, d.files[0], true)
+			}
+			d.do(d.stack(mounting("a", mount)))
+			d.watch()
+			d.lose("n1")
+			d.watch()
+			d.runsOn(want)
 		})
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// directory is the record of a path that not every node has. The path may also be that of a file.
+// directory is the record of a path that not every node has, or of a file whose name does not show that it is one.
 type directory struct {
 	// Nodes are known to have the path, sorted. A path with placeholders has none.
 	Nodes []api.NodeID `json:"nodes,omitempty"`
@@ -17,6 +17,8 @@ type directory struct {
 	Made bool `json:"made,omitempty"`
 	// Used are the nodes on which such a directory has had files or a task, sorted. They stay if it vanishes.
 	Used []api.NodeID `json:"used,omitempty"`
+	// IsFile is set if a node has found such a file.
+	IsFile bool `json:"file,omitempty"`
 }
 
 // Answers are those of the nodes to api.CallMissingPaths.
@@ -43,12 +45,18 @@ func (a Answers) hasFiles(node api.NodeID, source string) bool {
 
 // isLacking reports whether any node has said that it lacks a path.
 func (a Answers) isLacking(source string) bool {
-	for node := range a.ByNode {
-		if a.lacks(node, source) {
-			return true
-		}
+	return slices.ContainsFunc(api.SortedKeys(a.ByNode), func(node api.NodeID) bool { return a.lacks(node, source) })
+}
+
+// showFile reports whether a path is a file that could be taken for a data directory. If no node that has the path has
+// answered, it returns before.
+func (a Answers) showFile(source string, before bool) bool {
+	holders := slices.DeleteFunc(api.SortedKeys(a.ByNode), func(node api.NodeID) bool { return !a.has(node, source) })
+	if len(holders) == 0 {
+		return before
 	}
-	return false
+	isFileOn := func(node api.NodeID) bool { return slices.Contains(a.ByNode[node].Files, source) }
+	return !isFile(source) && !IsOfSystem(source) && slices.ContainsFunc(holders, isFileOn)
 }
 
 // inSlot returns the clean path that a source means in a service's slot. The placeholders for nodes stay.
@@ -84,6 +92,9 @@ func PlanAnswers(snap *api.Snapshot, a Answers) (changes []api.Change) {
 		if d == nil && a.isLacking(source) { // the home may be one that 0.6.0 has left
 			d = s.directoryOfHomes(source)
 		}
+		if d == nil && a.showFile(source, false) {
+			d = &directory{}
+		}
 		if d == nil {
 			continue
 		}
@@ -116,7 +127,7 @@ func (s *State) directoryOfHomes(source string) (d *directory) {
 // withAnswers returns a record with the nodes that have the path now. A silent node has what it had.
 func (s *State) withAnswers(source string, d directory, a Answers) directory {
 	had, used := d.Nodes, d.Used
-	d.Nodes, d.Used = nil, nil
+	d.Nodes, d.Used, d.IsFile = nil, nil, a.showFile(source, d.IsFile)
 	for _, id := range api.SortedKeys(s.snap.Nodes) {
 		if a.has(id, source) || slices.Contains(had, id) && !a.lacks(id, source) {
 			d.Nodes = append(d.Nodes, id)
@@ -130,7 +141,7 @@ func (s *State) withAnswers(source string, d directory, a Answers) directory {
 
 // putDirectory stores a record, or deletes it if it says nothing.
 func (s *State) putDirectory(source string, d directory) []api.Change {
-	if !d.Made && len(d.Nodes) == len(s.snap.Nodes) {
+	if !d.Made && !d.IsFile && len(d.Nodes) == len(s.snap.Nodes) {
 		return directoryRecords.Delete(s.snap, source)
 	}
 	changes, _ := directoryRecords.Put(s.snap, source, &d) // a newer version's record stays as it is

@@ -42,7 +42,7 @@ func (s *State) roleOf(svc *api.Service, m *api.Mount) role {
 			return alone
 		}
 		return whereItIs
-	case svc.Spec.Mode.Global(), !mayBeData(&svc.Spec, m):
+	case svc.Spec.Mode.Global(), !mayBeData(&svc.Spec, m) && !s.isWritten(m.Source): // logs follow the data around them
 		return onEachNode
 	case s.isShared(m.Source), database.AllowsMany(&svc.Spec, m), s.snap.FollowsSwarm(svc):
 		return whereItIs
@@ -71,10 +71,17 @@ func (s *State) holdsItsReplica(svc *api.Service, m *api.Mount) bool {
 // isData reports whether a service writes data to a mount, and nothing says that other nodes have the same files.
 // The services of Docker's API have no such data: Swarm moves them.
 func (s *State) isData(svc *api.Service, m *api.Mount) bool {
-	if m.ReadOnly || !mayBeData(&svc.Spec, m) || slices.Contains(svc.SharedPaths, m.Source) {
+	if m.ReadOnly || !mayBeData(&svc.Spec, m) || s.isSettingsFile(m) {
 		return false
 	}
-	return !database.AllowsMany(&svc.Spec, m) && !s.snap.FollowsSwarm(svc)
+	return !slices.Contains(svc.SharedPaths, m.Source) && !database.AllowsMany(&svc.Spec, m) && !s.snap.FollowsSwarm(svc)
+}
+
+// isSettingsFile reports whether the nodes have found a file at a mount's source, and the program's name for it is not
+// that of a database.
+func (s *State) isSettingsFile(m *api.Mount) bool {
+	d := s.directory(m.Source)
+	return d != nil && d.IsFile && !slices.Contains(writtenEndings, endingOf(m.Target))
 }
 
 // DataDirectories returns the mounts of a service for which isData holds.

@@ -97,7 +97,7 @@ func (s *State) usersAround(source string) []user {
 		s.users = newPathIndex[user](s)
 		for _, svc := range api.Sorted(s.snap.Services) {
 			for i := range svc.Spec.Task.Mounts {
-				if m := &svc.Spec.Task.Mounts[i]; mayBeData(&svc.Spec, m) {
+				if m := &svc.Spec.Task.Mounts[i]; mayBeData(&svc.Spec, m) || s.isMade(m.Source) {
 					s.users.add(m.Source, user{svc, m})
 				}
 			}

@@ -62,13 +62,7 @@ func (n *node) handle() {
 	rpc.Serve(n.mux, api.CallClock, func(context.Context, *api.Empty) (*api.Clock, error) {
 		return &api.Clock{Now: time.Now()}, nil
 	})
-	agent.ServePaths(n.mux, func(path string) (exists, isEmpty bool) {
-		info, err := os.Stat(path)
-		if err == nil && info.IsDir() {
-			isEmpty, _ = tree.Empty(path) // a directory that cannot be listed may have files
-		}
-		return err == nil, isEmpty
-	}, func(ctx context.Context, path string) error {
+	agent.ServePaths(n.mux, kindOfPath, func(ctx context.Context, path string) error {
 		m, err := n.member()
 		if err != nil {
 			return err
@@ -76,6 +70,20 @@ func (n *node) handle() {
 		return m.engine.CreateSource(ctx, path)
 	})
 	agent.ServeListeners(n.mux, netdev.Listeners)
+}
+
+func kindOfPath(path string) agent.PathKind {
+	info, err := os.Stat(path)
+	switch {
+	case err != nil:
+		return agent.NoPath
+	case !info.IsDir():
+		return agent.File
+	}
+	if isEmpty, _ := tree.Empty(path); isEmpty { // a directory that cannot be listed may have files
+		return agent.EmptyDirectory
+	}
+	return agent.FilledDirectory
 }
 
 // handle registers the procedures that need a member's parts, and those of its features.

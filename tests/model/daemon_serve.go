@@ -17,7 +17,7 @@ func (d *daemon) serve() {
 	agent.ServeImages(d.mux, func(context.Context) (agent.ImageStore, error) { return imageStore{engineClient{d}}, nil }, d.clock.Now)
 	agent.ServeOutput(d.mux, engineClient{d})
 	agent.ServeAttach(d.mux, func() (agent.Access, error) { return access{engineClient: engineClient{d}}, nil })
-	agent.ServePaths(d.mux, func(string) (exists, isEmpty bool) { return true, false }, nil)
+	agent.ServePaths(d.mux, func(string) agent.PathKind { return agent.FilledDirectory }, nil)
 	agent.ServeListeners(d.mux, func() (*api.Listeners, error) { return &api.Listeners{}, nil })
 	rpc.Serve(d.mux, api.CallClock, func(context.Context, *api.Empty) (*api.Clock, error) {
 		return &api.Clock{Now: d.clock.Now()}, nil
