@@ -9,7 +9,11 @@
 //	revoke.go     revokes compromised certificates once they no longer serve
 //	check.go      whether a name points here, before the authority is asked
 //	dns.go        validation by records in the name's zone
-//	zone.go       asks the zone's own name servers
+//	place.go      where such a record goes: aliases and wildcards
+//	zone.go       a name's zone and name servers, as the authority sees them
+//	query.go      DNS queries
+//	providers.go  the DNS providers; rfc2136.go has orch's own
+//	lego.go       tells lego's providers a record's place
 //	renewal.go    asks the authority when to renew
 package acme
 
@@ -49,33 +53,41 @@ type Config struct {
 // Manager gets and renews certificates.
 type Manager struct {
 	Config
-	lookup   func(ctx context.Context, host string) ([]netip.Addr, error)
-	servers  func(ctx context.Context, zone string) ([]string, error) // addresses of a zone's name servers
-	httpPort string                                                   // where front doors answer the authority
-	tlsPort  string                                                   // where front doors serve their certificates
-	asking   time.Duration                                            // interval of followRenewals
+	lookup    func(ctx context.Context, host string) ([]netip.Addr, error)
+	servers   func(ctx context.Context, zone string) ([]string, error) // addresses of a zone's name servers
+	resolvers func() []string                                          // addresses of the node's resolvers
+	serverAt  func(netip.Addr) string                                  // adds a name server's port
+	isPublic  func(*api.HTTPSettings) bool                             // whether the authority sees only the public DNS
+	httpPort  string                                                   // where front doors answer the authority
+	tlsPort   string                                                   // where front doors serve their certificates
+	asking    time.Duration                                            // interval of followRenewals
+	polling   time.Duration                                            // see recordPoll
+	lag       wait.Backoff                                             // see anycastLag
 
 	planner certs.Planner
 	session session
 
 	mu   sync.Mutex
-	busy map[string]bool // by host name
+	busy map[string]certs.Stage // by host name
 	// slow is the end of a pause after the authority has limited this account.
 	slow time.Time
-	done chan struct{} // has a value when a job has ended
+	done chan struct{} // has a value when the stage of a job has changed
 }
 
 // New returns a manager of certificates.
 func New(config Config) *Manager {
 	return &Manager{
-		Config: config, httpPort: "80", tlsPort: "443", asking: askInterval,
+		Config: config, httpPort: "80", tlsPort: "443", asking: askInterval, polling: recordPoll, lag: anycastLag,
+		resolvers: func() []string { return resolvers(config.ResolvConf) },
+		serverAt:  func(addr netip.Addr) string { return netip.AddrPortFrom(addr.Unmap(), dnsPort).String() },
+		isPublic:  func(settings *api.HTTPSettings) bool { return len(settings.Roots) == 0 },
 		servers: func(ctx context.Context, zone string) ([]string, error) {
 			return nameServers(ctx, resolver(config.ResolvConf), zone)
 		},
 		lookup: func(ctx context.Context, host string) ([]netip.Addr, error) {
 			return resolver(config.ResolvConf).LookupNetIP(ctx, "ip", host)
 		},
-		busy: make(map[string]bool), done: make(chan struct{}, 1),
+		busy: make(map[string]certs.Stage), done: make(chan struct{}, 1),
 	}
 }
 
@@ -135,7 +147,7 @@ func (m *Manager) step(ctx context.Context, jobs *sync.WaitGroup) time.Duration 
 		plan.WakeBy(m.slow)
 	}
 	for _, job := range plan.Jobs {
-		m.busy[job.Host] = true
+		m.busy[job.Host] = certs.Working
 	}
 	m.mu.Unlock()
 	for _, job := range plan.Jobs {
@@ -156,6 +168,21 @@ func (m *Manager) step(ctx context.Context, jobs *sync.WaitGroup) time.Duration 
 		return time.Hour
 	}
 	return min(time.Hour, max(0, plan.Wake.Sub(now)))
+}
+
+// setStage records the stage of a name's job, and has the next plan made.
+func (m *Manager) setStage(host string, stage certs.Stage) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if stage == certs.Idle {
+		delete(m.busy, host)
+	} else {
+		m.busy[host] = stage
+	}
+	select {
+	case m.done <- struct{}{}:
+	default:
+	}
 }
 
 func (m *Manager) commit(ctx context.Context, changes []api.Change) error {

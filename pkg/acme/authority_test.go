@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/go-acme/lego/v5/challenge"
-	"github.com/go-acme/lego/v5/challenge/dns01"
 
 	"github.com/orch-dev/orch/pkg/acme/certs"
 	"github.com/orch-dev/orch/pkg/api"
@@ -39,11 +38,9 @@ func (w *world) secret(name, data string) {
 	w.commit(api.Change{File: &api.File{ID: api.FileID(name), Class: api.ClassSecret, Name: name, Data: []byte(data)}})
 }
 
-// writeZone gives the cluster a DNS account for example.com. The test must not be parallel: lego has one DNS client
-// for the whole process.
+// writeZone gives the cluster a DNS account for example.com.
 func (w *world) writeZone(credentials string) {
 	w.Helper()
-	dns01.SetDefaultClient(dns01.NewClient(&dns01.Options{RecursiveNameservers: []string{w.DNS.Addr}}))
 	w.secret("dns", credentials)
 	w.set(func(s *api.HTTPSettings) {
 		s.DNS = []api.DNSAccount{{Zone: "example.com", Provider: "rfc2136", Secret: "dns"}}
@@ -89,6 +86,7 @@ func TestStaleResolver(t *testing.T) {
 	w.set(func(s *api.HTTPSettings) { s.Thumbprint = "print" })
 	m := New(Config{Rand: rand.Reader})
 	m.httpPort = w.port
+	m.resolvers = func() []string { return []string{w.DNS.Addr} }
 	m.lookup = func(context.Context, string) ([]netip.Addr, error) { return nil, &net.DNSError{IsNotFound: true} }
 	m.servers = func(_ context.Context, zone string) ([]string, error) {
 		if zone != "example.com." {

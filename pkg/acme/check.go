@@ -14,8 +14,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/miekg/dns"
-
 	"github.com/orch-dev/orch/pkg/acme/certs"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/wait"
@@ -82,7 +80,7 @@ func (m *Manager) check(ctx context.Context, snap *api.Snapshot, host string) fi
 	if reached {
 		return found
 	}
-	if fresh := sorted(m.addrsInZone(ctx, host)); len(fresh) > 0 && !slices.Equal(fresh, addrs) {
+	if fresh := sorted(m.addrsInZone(ctx, snap, host)); len(fresh) > 0 && !slices.Equal(fresh, addrs) {
 		found, _ = m.checkAt(ctx, snap, host, fresh)
 	}
 	return found
@@ -171,20 +169,4 @@ func (m *Manager) ask(ctx context.Context, host string, addr netip.Addr, thumbpr
 		return "another account's key", nil
 	}
 	return res.Status, nil
-}
-
-// resolver returns a resolver that asks the first name server in file. For /etc/resolv.conf, or an
-// unusable file, it returns the system's resolver.
-func resolver(file string) *net.Resolver {
-	if file == "/etc/resolv.conf" {
-		return net.DefaultResolver
-	}
-	config, err := dns.ClientConfigFromFile(file)
-	if err != nil || len(config.Servers) == 0 {
-		return net.DefaultResolver
-	}
-	server := net.JoinHostPort(config.Servers[0], config.Port)
-	return &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, network, server)
-	}}
 }

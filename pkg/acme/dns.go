@@ -1,127 +1,133 @@
 package acme
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/go-acme/lego/v5/challenge"
-	"github.com/go-acme/lego/v5/challenge/dns01"
-	"github.com/go-acme/lego/v5/providers/dns/cloudflare"
-	"github.com/go-acme/lego/v5/providers/dns/desec"
-	"github.com/go-acme/lego/v5/providers/dns/digitalocean"
-	"github.com/go-acme/lego/v5/providers/dns/gandiv5"
-	"github.com/go-acme/lego/v5/providers/dns/hetzner"
-	"github.com/go-acme/lego/v5/providers/dns/ionos"
-	"github.com/go-acme/lego/v5/providers/dns/netcup"
-	"github.com/go-acme/lego/v5/providers/dns/ovh"
-	"github.com/go-acme/lego/v5/providers/dns/porkbun"
 	"github.com/mholt/acmez/v3/acme"
 
 	"github.com/orch-dev/orch/pkg/acme/certs"
-	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
-// maker makes a DNS provider from its credentials: the fields of its configuration, as JSON.
-type maker func(credentials []byte) (challenge.Provider, error)
-
-func provider[C any, P challenge.Provider](defaults func() *C, create func(*C) (P, error)) maker {
-	return func(credentials []byte) (challenge.Provider, error) {
-		config := defaults()
-		decoder := json.NewDecoder(bytes.NewReader(credentials))
-		decoder.DisallowUnknownFields()
-		if err := decoder.Decode(config); err != nil {
-			return nil, err
-		}
-		return create(config)
-	}
-}
-
-// providers has a maker for each name in api.DNSProviders.
-var providers = map[string]maker{
-	"cloudflare":   provider(cloudflare.NewDefaultConfig, cloudflare.NewDNSProviderConfig),
-	"desec":        provider(desec.NewDefaultConfig, desec.NewDNSProviderConfig),
-	"digitalocean": provider(digitalocean.NewDefaultConfig, digitalocean.NewDNSProviderConfig),
-	"gandi":        provider(gandiv5.NewDefaultConfig, gandiv5.NewDNSProviderConfig),
-	"hetzner":      provider(hetzner.NewDefaultConfig, hetzner.NewDNSProviderConfig),
-	"ionos":        provider(ionos.NewDefaultConfig, ionos.NewDNSProviderConfig),
-	"netcup":       provider(netcup.NewDefaultConfig, netcup.NewDNSProviderConfig),
-	"ovh":          provider(ovh.NewDefaultConfig, ovh.NewDNSProviderConfig),
-	"porkbun":      provider(porkbun.NewDefaultConfig, porkbun.NewDNSProviderConfig),
-	"rfc2136":      provider(func() *updater { return &updater{} }, newUpdater),
-}
-
 const (
-	// propagation is the least limit of the wait until a zone's name servers have a new record.
-	propagation = 2 * time.Minute
-	// recordPoll is the interval of that wait.
+	// recordPoll is the interval of the waits for a new record.
 	recordPoll = time.Second
 	// removeTimeout limits the removal of the record, which happens also after the end of the job.
 	removeTimeout = 10 * time.Second
 )
 
-// present creates the record that the authority looks for, and waits for the zone's name servers. The
-// caller has to call remove.
-func (m *Manager) present(ctx context.Context, c *acme.Challenge) (remove func(), err error) {
-	domain := c.Identifier.Value
-	provider, err := m.provider(domain)
+// anycastLag is the pause between the leader's first sight of a record and the validation. Anycast name servers
+// have many sites, and the leader sees only the nearest. The pause grows with the authority's refusals.
+var anycastLag = wait.Backoff{First: 30 * time.Second, Last: 10 * time.Minute, Factor: 2}
+
+// record is the TXT record of a challenge at a DNS provider.
+type record struct {
+	place
+	challenge *acme.Challenge
+	provider  challenge.Provider
+}
+
+// errHTTPFirst: the record would hide the name's addresses for a while, and HTTP can probably validate the name.
+var errHTTPFirst = errors.New("validation by HTTP comes first")
+
+// publish creates the record for an authorization. The caller has to call remove.
+func (m *Manager) publish(ctx context.Context, job *attempt, authz *acme.Authorization) (*record, error) {
+	c, err := offered(authz, acme.ChallengeTypeDNS01)
+	if err != nil {
+		return nil, err
+	}
+	provider, err := m.provider(c.Identifier.Value)
 	if err != nil {
 		return nil, checkError(err.Error())
 	}
-	record := dns01.GetChallengeInfo(ctx, domain, c.KeyAuthorization)
-	remove = func() {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
-		defer cancel()
-		if err := provider.CleanUp(ctx, domain, c.Token, c.KeyAuthorization); err != nil {
-			m.Log.Warn("cannot remove a DNS record that is not needed any more", "record", record.EffectiveFQDN, "err", err)
-		}
+	settings := certs.Settings(m.State.Snapshot())
+	places := m.places(ctx, &settings, c.Identifier.Value)
+	if places[0].hides && !authz.Wildcard && m.mayValidateByHTTP(ctx, job, authz) {
+		return nil, errHTTPFirst
 	}
-	if err := provider.Present(ctx, domain, c.Token, c.KeyAuthorization); err != nil {
-		// A former leader may have left the record.
-		if there, _ := m.hasRecord(ctx, &record); !there {
-			return nil, checkError(fmt.Sprintf("the DNS provider does not create the record %s: %v", record.EffectiveFQDN, err))
-		}
+	job.doubt = places[0].zone.doubt
+	return present(ctx, provider, &c, places)
+}
+
+// mayValidateByHTTP reports whether nothing speaks against the HTTP challenge. Only the authority's refusal shows that
+// port 80 is closed to the outside.
+func (m *Manager) mayValidateByHTTP(ctx context.Context, job *attempt, authz *acme.Authorization) bool {
+	if _, err := offered(authz, acme.ChallengeTypeHTTP01); err != nil || job.State.Refusals > 0 {
+		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, patience(provider))
+	if err := m.prepare(ctx, job); err != nil {
+		job.found = finding{} // the DNS challenge does not depend on it
+		return false
+	}
+	return true
+}
+
+// present creates a challenge's record at the first of the places that the provider accepts.
+func present(ctx context.Context, provider challenge.Provider, c *acme.Challenge, places []place) (*record, error) {
+	var refusals []string
+	for _, at := range places {
+		r := &record{place: at, challenge: c, provider: provider}
+		err := r.call(ctx, provider.Present)
+		if err == nil || r.lookUp(ctx) == nil { // a former leader may have left the record
+			return r, nil
+		}
+		refusals = append(refusals, fmt.Sprintf("%s in the zone %s: %v", at.name, at.zone.name, err))
+	}
+	return nil, checkError("the DNS provider does not create the record " + strings.Join(refusals, "; nor "))
+}
+
+func (m *Manager) remove(ctx context.Context, r *record) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
 	defer cancel()
-	if !wait.Poll(ctx, recordPoll, func() (there bool) { there, err = m.hasRecord(ctx, &record); return there }) {
-		m.Log.Info("the name servers do not have a new record yet", "record", record.EffectiveFQDN, "err", err)
+	if err := r.call(ctx, r.provider.CleanUp); err != nil {
+		m.Log.Warn("cannot remove a DNS record that is not needed any more", "record", r.name, "err", err)
 	}
-	return remove, nil
 }
 
-// patience returns how long a provider's name servers may take for a new record. Then the authority decides.
-func patience(provider challenge.Provider) time.Duration {
-	if slow, ok := provider.(challenge.ProviderTimeout); ok {
-		needs, _ := slow.Timeout()
-		return max(needs, propagation)
+// awaitRecord waits until the authority should see a record. Other names get their turn meanwhile.
+func (m *Manager) awaitRecord(ctx context.Context, job *attempt, r *record) error {
+	m.setStage(job.Host, certs.Waiting)
+	defer m.setStage(job.Host, certs.Working)
+	if err := m.awaitSpread(ctx, job, r); err != nil {
+		return err
 	}
-	return propagation
+	if job.unseen != nil || r.lookUp(ctx) == nil {
+		return nil
+	}
+	// A former leader removes its record when it steps down, and that may be the same record.
+	if err := r.call(ctx, r.provider.Present); err != nil {
+		m.Log.Info("cannot create a DNS record again", "record", r.name, "err", err)
+	}
+	return m.awaitSpread(ctx, job, r)
 }
 
-// provider returns access to the records of a name's zone.
-func (m *Manager) provider(domain string) (challenge.Provider, error) {
-	snap := m.State.Snapshot()
-	settings := certs.Settings(snap)
-	account := certs.DNSAccount(&settings, domain)
-	if account == nil {
-		return nil, fmt.Errorf("the cluster's settings have no DNS provider for %s", domain)
-	}
-	create, known := providers[account.Provider]
-	secret := snap.FileByName(api.ClassSecret, account.Secret)
-	switch {
-	case !known:
-		return nil, fmt.Errorf("unknown DNS provider %q: use %s", account.Provider, strings.Join(api.DNSProviders, ", "))
-	case secret == nil:
-		return nil, fmt.Errorf("the secret %s with the credentials of %s does not exist", account.Secret, account.Provider)
-	}
-	provider, err := create(secret.Data)
+// awaitSpread waits for the zone's name servers, and then for their other sites. If the name servers do not show the
+// record in time, it sets job.unseen, and the authority decides.
+func (m *Manager) awaitSpread(ctx context.Context, job *attempt, r *record) error {
+	err := m.pause(ctx, job, patience(r.provider), func() bool {
+		job.unseen = r.lookUp(ctx)
+		return job.unseen == nil
+	})
 	if err != nil {
-		return nil, fmt.Errorf("the credentials of the DNS provider %s in the secret %s: %w", account.Provider, account.Secret, err)
+		return err
 	}
-	return provider, nil
+	if job.unseen != nil {
+		m.Log.Info("the name servers do not have a new record yet", "record", r.name, "err", job.unseen)
+	}
+	return m.pause(ctx, job, m.lag.After(job.State.Refusals+1), func() bool { return false })
+}
+
+// pause waits until done returns true, or for a time by the manager's clock. It fails if the attempt ends first.
+func (m *Manager) pause(ctx context.Context, job *attempt, limit time.Duration, done func() bool) error {
+	until := m.Now().Add(limit)
+	wait.Poll(ctx, m.polling, func() bool { return done() || !m.Now().Before(until) || job.superseded(m.State.Snapshot()) })
+	if job.superseded(m.State.Snapshot()) {
+		return errSuperseded
+	}
+	return ctx.Err()
 }

@@ -44,7 +44,7 @@ func (m *Manager) explain(ctx context.Context, job *attempt, err error) certs.Fa
 	problem := problemOf(err)
 	switch {
 	case errors.As(err, &check):
-		failure.Problem = check.Error()
+		failure.Problem = check.Error() + job.aboutRecord()
 	case problem == nil:
 		failure.Problem = fmt.Sprintf("no certificate from the CA %s: %v", authority, err)
 	case problem.Type == acme.ProblemTypeAccountDoesNotExist:
@@ -60,6 +60,7 @@ func (m *Manager) explain(ctx context.Context, job *attempt, err error) certs.Fa
 		}
 		if !passes(problem) {
 			failure.Seen = job.found.seen
+			failure.Problem += job.aboutRecord()
 		}
 	}
 	if job.noDNS != nil {
@@ -75,6 +76,20 @@ func (m *Manager) explain(ctx context.Context, job *attempt, err error) certs.Fa
 		m.mu.Unlock()
 	}
 	return failure
+}
+
+// aboutRecord returns what the leader knows about a DNS record that the provider or the authority has refused, or "".
+func (a *attempt) aboutRecord() string {
+	switch {
+	case a.noDNS != nil:
+		return ""
+	case a.doubt != nil:
+		return fmt.Sprintf("; orch cannot ask the public name servers (%v): let the managers reach port 53 on the internet, "+
+			"or give their daemons a public resolver with --resolv-conf", a.doubt)
+	case a.unseen != nil:
+		return fmt.Sprintf("; orch has not seen the record either (%v): check that the DNS provider serves the zone", a.unseen)
+	}
+	return ""
 }
 
 // nameOf returns the name of an authority in messages.

@@ -77,6 +77,8 @@ type world struct {
 	slow    atomic.Bool // the front door lets the authority wait
 	visited atomic.Bool // the authority has called the front door
 
+	adjust func(*Manager) // changes each new leader; may be nil
+
 	tlsPort string // of the front door
 	// stale is the state whose certificates the front door serves; nil: the present one.
 	stale      atomic.Pointer[api.Snapshot]
@@ -206,6 +208,11 @@ func (w *world) lead() (stop func()) {
 		return resolver.LookupNetIP(ctx, "ip4", host)
 	}
 	m.servers = func(context.Context, string) ([]string, error) { return []string{w.DNS.Addr}, nil }
+	m.resolvers = func() []string { return []string{w.DNS.Addr} }
+	m.polling, m.lag = poll, wait.Backoff{}
+	if w.adjust != nil {
+		w.adjust(m)
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {

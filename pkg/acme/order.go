@@ -22,6 +22,8 @@ type attempt struct {
 	certs.Job
 	found finding // zero: the name was not checked
 	noDNS error   // why HTTP validates a name that a DNS account has
+	// unseen is why the leader has not seen the challenge's record. doubt is that of the record's zone.
+	unseen, doubt error
 	// retryAfter is from the authority's last refusal: acmez does not return it.
 	retryAfter time.Time
 	accountKey []byte // of the account with which the attempt began
@@ -38,15 +40,7 @@ func (a *attempt) superseded(snap *api.Snapshot) bool {
 
 // work does a job and records the result.
 func (m *Manager) work(ctx context.Context, job certs.Job) {
-	defer func() {
-		m.mu.Lock()
-		delete(m.busy, job.Host)
-		m.mu.Unlock()
-		select {
-		case m.done <- struct{}{}:
-		default:
-		}
-	}()
+	defer m.setStage(job.Host, certs.Idle)
 	if job.Watch {
 		m.watch(ctx, job.Host)
 		return
@@ -196,19 +190,34 @@ func (m *Manager) authorize(ctx context.Context, client *acme.Client, account ac
 // DNS account that cannot create the record: an account for all zones may not have this one.
 func (m *Manager) choose(ctx context.Context, job *attempt, authz *acme.Authorization) (challenge acme.Challenge, remove func(), err error) {
 	if job.DNS {
-		if challenge, err = offered(authz, acme.ChallengeTypeDNS01); err == nil {
-			remove, err = m.present(ctx, &challenge)
-		}
-		if err == nil || authz.Wildcard {
-			return challenge, remove, err
-		}
-		job.noDNS = err
-		if err := m.prepare(ctx, job); err != nil {
+		record, err := m.publish(ctx, job, authz)
+		switch {
+		case err == nil:
+			return m.chooseRecord(ctx, job, record)
+		case authz.Wildcard:
 			return challenge, nil, err
+		case !errors.Is(err, errHTTPFirst):
+			job.noDNS = err
+			if err := m.prepare(ctx, job); err != nil {
+				return challenge, nil, err
+			}
 		}
 	}
 	challenge, err = offered(authz, acme.ChallengeTypeHTTP01)
 	return challenge, func() {}, err
+}
+
+// chooseRecord returns the challenge of a new record, when the authority should see that record.
+func (m *Manager) chooseRecord(ctx context.Context, job *attempt, r *record) (challenge acme.Challenge, remove func(), err error) {
+	remove = func() { m.remove(ctx, r) }
+	if r.challenge.Status != acme.StatusPending { // a former leader has waited, and has asked the authority
+		return *r.challenge, remove, nil
+	}
+	if err := m.awaitRecord(ctx, job, r); err != nil {
+		remove()
+		return challenge, nil, err
+	}
+	return *r.challenge, remove, nil
 }
 
 func offered(authz *acme.Authorization, kind string) (acme.Challenge, error) {

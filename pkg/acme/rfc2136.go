@@ -39,13 +39,26 @@ func (u *updater) CleanUp(ctx context.Context, domain, _, keyAuth string) error 
 	return u.update(ctx, domain, keyAuth, (*dns.Msg).Remove)
 }
 
-// update inserts or removes the record of a challenge.
+// update inserts or removes the record of a challenge. If the name server lacks the zone that orch has chosen, it gets
+// the update for its own zone of that name.
 func (u *updater) update(ctx context.Context, domain, keyAuth string, change func(*dns.Msg, []dns.RR)) error {
 	record := dns01.GetChallengeInfo(ctx, domain, keyAuth)
-	zone, err := dns01.DefaultClient().FindZoneByFqdnCustom(ctx, record.EffectiveFQDN, []string{u.Nameserver})
+	chosen, err := dns01.DefaultClient().FindZoneByFqdn(ctx, record.EffectiveFQDN)
 	if err != nil {
 		return err
 	}
+	refusal := u.send(ctx, chosen, &record, change)
+	if refusal == nil {
+		return nil
+	}
+	own, err := dns01.NewClient(&dns01.Options{RecursiveNameservers: []string{u.Nameserver}}).FindZoneByFqdn(ctx, record.EffectiveFQDN)
+	if err != nil || own == chosen {
+		return refusal
+	}
+	return u.send(ctx, own, &record, change)
+}
+
+func (u *updater) send(ctx context.Context, zone string, record *dns01.ChallengeInfo, change func(*dns.Msg, []dns.RR)) error {
 	message := new(dns.Msg).SetUpdate(zone)
 	change(message, []dns.RR{&dns.TXT{
 		Hdr: dns.RR_Header{Name: record.EffectiveFQDN, Rrtype: dns.TypeTXT, Class: dns.ClassINET, Ttl: dns01.DefaultTTL},

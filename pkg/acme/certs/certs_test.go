@@ -127,7 +127,7 @@ func TestPlan(t *testing.T) {
 			if diff := cmp.Diff(want.Jobs, plan.Jobs); diff != "" || len(plan.Changes) > 0 || len(plan.Issue) != interim || !plan.Wake.Equal(want.Wake) {
 				t.Errorf("changes %v, wake %s, want %s; jobs (-want +got):\n%s", plan.Changes, plan.Wake, want.Wake, diff)
 			}
-			if busy := p.Plan(snap, now, map[string]bool{host: true}); len(busy.Jobs) > 0 {
+			if busy := p.Plan(snap, now, map[string]Stage{host: Waiting}); len(busy.Jobs) > 0 {
 				t.Error("a second order for the same name")
 			}
 		})
@@ -143,10 +143,10 @@ func TestPlanLimit(t *testing.T) {
 	snap := with(cluster(api.HTTPSettings{}, routes...), "s0.dev", api.CertificateState{PEM: []byte("x"), Issuer: api.LetsEncrypt, Tried: api.LetsEncrypt, NotAfter: now.Add(day), RenewAt: now})
 	var p Planner
 	var hosts []string
-	for _, job := range p.Plan(snap, now, map[string]bool{"s1.dev": true, "s2.dev": true}).Jobs {
+	for _, job := range p.Plan(snap, now, map[string]Stage{"s1.dev": Working, "s2.dev": Working, "s3.dev": Waiting}).Jobs {
 		hosts = append(hosts, job.Host)
 	}
-	if diff := cmp.Diff([]string{"s3.dev", "s4.dev", "s5.dev"}, hosts); diff != "" {
+	if diff := cmp.Diff([]string{"s4.dev", "s5.dev", "s6.dev"}, hosts); diff != "" {
 		t.Errorf("orders (-want +got):\n%s", diff)
 	}
 	snap.Tasks = nil

@@ -15,8 +15,10 @@ import (
 )
 
 const (
-	// maxOrders limits the orders in progress.
+	// maxOrders limits the orders in progress, apart from those that wait for name servers.
 	maxOrders = 5
+	// maxJobs limits all orders in progress. Let's Encrypt allows 300 pending authorizations.
+	maxJobs = 50
 	// keepUnused is how long a certificate stays after the last route with its name was removed.
 	keepUnused = 3 * 7 * 24 * time.Hour
 )
@@ -31,6 +33,26 @@ type Job struct {
 	Watch bool
 	// DNS: a DNS account has the name's zone, so a record there validates the name.
 	DNS bool
+}
+
+// Stage says what a name's job is doing.
+type Stage int
+
+const (
+	Idle    Stage = iota // the name has no job
+	Working              // the job calls the authority or the DNS provider
+	Waiting              // the job waits until name servers have its record
+)
+
+// room returns how many jobs may start.
+func room(busy map[string]Stage) int {
+	working := 0
+	for _, stage := range busy {
+		if stage == Working {
+			working++
+		}
+	}
+	return max(0, min(maxOrders-working, maxJobs-len(busy)))
 }
 
 // Plan is what is to do now.
@@ -52,7 +74,7 @@ type decoded struct {
 }
 
 // Plan returns what the certificates need at a time. Busy names have a job already.
-func (p *Planner) Plan(snap *api.Snapshot, now time.Time, busy map[string]bool) Plan {
+func (p *Planner) Plan(snap *api.Snapshot, now time.Time, busy map[string]Stage) Plan {
 	var plan Plan
 	p.decode(snap)
 	authority, settings := OwnAuthority(snap), Settings(snap)
@@ -64,7 +86,7 @@ func (p *Planner) Plan(snap *api.Snapshot, now time.Time, busy map[string]bool) 
 		if state := p.decoded[name.Host].state; state.PEM == nil && name.Issuer != api.IssuerCluster {
 			plan.interim(name.Host, state.Interim, authority, now)
 		}
-		if busy[name.Host] {
+		if busy[name.Host] != Idle {
 			continue
 		}
 		state := p.decoded[name.Host].state
@@ -102,7 +124,7 @@ func (p *Planner) Plan(snap *api.Snapshot, now time.Time, busy map[string]bool) 
 		// one that has been due the longest.
 		return cmp.Or(a.State.NotAfter.Compare(b.State.NotAfter), a.dueSince().Compare(b.dueSince()))
 	})
-	plan.Jobs = plan.Jobs[:min(len(plan.Jobs), max(0, maxOrders-len(busy)))]
+	plan.Jobs = plan.Jobs[:min(len(plan.Jobs), room(busy))]
 	return plan
 }
 
@@ -122,12 +144,12 @@ func (p *Plan) interim(host string, present *api.CertificateState, authority *ap
 
 // order plans a job. A name and its wildcard share one DNS record, and some providers replace or remove all
 // its values at once. So these two take turns.
-func (p *Plan) order(job Job, busy map[string]bool) {
+func (p *Plan) order(job Job, busy map[string]Stage) {
 	twin, isWildcard := strings.CutPrefix(job.Host, "*.")
 	if !isWildcard {
 		twin = "*." + job.Host
 	}
-	if !job.DNS || !busy[twin] && !slices.ContainsFunc(p.Jobs, func(j Job) bool { return j.Host == twin }) {
+	if !job.DNS || (busy[twin] == Idle && !slices.ContainsFunc(p.Jobs, func(j Job) bool { return j.Host == twin })) {
 		p.Jobs = append(p.Jobs, job)
 	}
 }
