@@ -24,6 +24,8 @@ var (
 	ErrLocked       = errors.New("the repository is locked")
 	ErrNoSnapshot   = errors.New("the repository does not have the snapshot")
 	ErrDamaged      = errors.New("the repository is damaged")
+	// ErrRefused: the store refuses for another reason than the login, such as a wrong region or clock.
+	ErrRefused = errors.New("the store refuses the request")
 	// ErrIncomplete: restic could not read some files. It has saved a snapshot without them, which is no backup.
 	ErrIncomplete = errors.New("some files could not be read")
 	// ErrFailed is any other failure.
@@ -58,66 +60,13 @@ func (e *Error) Error() string {
 	if e.Cause != "" {
 		text += " (" + e.Cause + ")"
 	}
-	switch {
-	case errors.Is(e.Kind, ErrFull) && aboutLock.MatchString(e.Cause):
-		text += "; make room there: without room for its lock, restic cannot even delete backups"
-	case strings.Contains(e.Cause, aboutClock):
-		text += "; the node's clock is wrong, or the server's: run `timedatectl set-ntp true` there"
-	case aboutHostStyle.MatchString(e.Cause):
-		text += "; this server wants the bucket in its host name, and orch puts it into the path: use an endpoint that accepts path-style requests"
-	case advice[e.Kind] != "":
-		text += "; " + advice[e.Kind]
+	if advice := e.advice(); advice != "" {
+		text += "; " + advice
 	}
 	return text
 }
 
-var aboutLock = regexp.MustCompile(`<lock/|/locks/|create lock`)
-
-// aboutHostStyle matches S3's refusal of a request that has the bucket in its path.
-var aboutHostStyle = regexp.MustCompile(`(?i)virtual[- ]host|PathStyleDomainForbidden`)
-
-// aboutClock is in S3's refusal of a request whose time is a quarter of an hour off. Servers differ in the next words.
-const aboutClock = "difference between the request time and the"
-
 func (e *Error) Unwrap() error { return e.Kind }
-
-// signs are parts of restic's messages in lower case. The first kind that matches wins. Exit codes say little
-// before version 0.17.
-var signs = []struct {
-	kind  error
-	parts []string
-}{
-	{ErrWrongKey, []string{"wrong password or no key found"}},
-	{ErrLocked, []string{"repository is already locked"}},
-	{ErrExists, []string{"config file already exists", "already initialized"}},
-	{ErrFull, []string{"no space left on device", "quota exceeded", "insufficient storage", "minimum free d", "cap exceeded", "quotaexceeded",
-		`write: sftp: "failure"`}},
-	{ErrUntrusted, []string{"host key verification failed", "x509: "}},
-	{ErrDenied, []string{"permission denied", "access denied", "read-only file system", "signature we calculated", "access key id", "401 unauthorized", "403 forbidden", "(401)", "(403)"}},
-	{ErrUnreachable, []string{"connection refused", "no route to host", "network is unreachable", "no such host", "could not resolve hostname", "timed out", "timeout",
-		"connection reset", "connection lost", "connection closed", "dial tcp", "broken pipe", "unable to start the sftp session", "ssh command exited", "service unavailable", "bad gateway"}},
-	{ErrNoSnapshot, []string{"no matching id found", "failed to find snapshot", "invalid id", "failed to load snapshot"}},
-	{ErrNoRepository, []string{"repository does not exist", "is there a repository at", "bucket does not exist"}},
-}
-
-// damage matches a file of the repository that is missing, or has other content.
-var damage = regexp.MustCompile(`<data/.*(not exist|no such file|not found)|ciphertext verification failed`)
-
-// classify returns the line that shows a failure, and the failure's kind.
-func classify(lines []string) (line string, kind error) {
-	for _, sign := range signs {
-		for _, line := range slices.Backward(lines) {
-			lower := strings.ToLower(line)
-			if slices.ContainsFunc(sign.parts, func(part string) bool { return strings.Contains(lower, part) }) {
-				return line, sign.kind
-			}
-		}
-	}
-	if at := slices.IndexFunc(lines, damage.MatchString); at >= 0 {
-		return lines[at], ErrDamaged
-	}
-	return "", ErrFailed
-}
 
 // explain returns the error for the last lines of restic's standard error. Fallback is the kind if they show none.
 func (r *Repo) explain(lines []string, fallback error, otherwise string) *Error {

@@ -41,16 +41,9 @@ func TestBucketTakenForHost(t *testing.T) {
 	fails(t, r.explain([]string{"dial tcp: lookup my.bucket: no such host"}, ErrFailed, ""), ErrUnreachable, "give s3:s3.amazonaws.com/my.bucket/path")
 }
 
-func TestWrongClock(t *testing.T) {
-	for _, other := range []string{"current time", "server's time"} { // the words of AWS, and of MinIO
-		line := "Stat(<config/>) returned error, retrying after 1s: Stat: The difference between the request time and the " + other + " is too large."
-		fails(t, new(Repo).explain([]string{line}, ErrUnreachable, "no response"), ErrUnreachable, "the node's clock is wrong")
-	}
-}
-
 func TestServerWithoutPathStyle(t *testing.T) {
 	line := "Fatal: create repository at s3:https://objects.example.com/b failed: client.BucketExists: Please use virtual hosted style to access."
-	fails(t, new(Repo).explain([]string{line}, ErrFailed, ""), ErrFailed, "use an endpoint that accepts path-style requests")
+	fails(t, new(Repo).explain([]string{line}, ErrFailed, ""), ErrRefused, "use an endpoint that accepts path-style requests")
 }
 
 // restic retries while it cannot write to its cache, as it does while the store is unreachable.

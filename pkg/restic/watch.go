@@ -36,6 +36,9 @@ var goneSnapshot = regexp.MustCompile(`^Load\(<snapshot/.*(not exist|no such fil
 // notRemoved: forget has left a snapshot. restic 0.17 and 0.18 then exit with 0, and 0.19 as after an incomplete backup.
 var notRemoved = regexp.MustCompile(`^unable to remove snapshot/`)
 
+// notPruned: prune has left a file, and exits with 0. That is no failure if the file was gone already.
+var notPruned = regexp.MustCompile(`^unable to remove <?(data|index)/`)
+
 // watch follows a run of restic, and decides when to give up on the store.
 type watch struct {
 	repo     *Repo
@@ -99,7 +102,7 @@ func (w *watch) complain(raw []byte) {
 		first, again := w.failing[request]
 		if !again {
 			w.failing[request] = time.Now()
-		} else if _, kind := classify([]string{line}); slices.Contains([]error{ErrFull, ErrDenied, ErrUntrusted}, kind) || time.Since(first) > w.patience/3 {
+		} else if isFinal(line) || time.Since(first) > w.patience/3 {
 			w.hopeless = true
 		}
 	}
@@ -159,7 +162,8 @@ func (w *watch) result(err error) error {
 	}
 	var exit *exec.ExitError
 	switch {
-	case slices.ContainsFunc(w.lines, notRemoved.MatchString):
+	case slices.ContainsFunc(w.lines, notRemoved.MatchString),
+		slices.ContainsFunc(w.lines, notPruned.MatchString) && slices.ContainsFunc(w.lines, isFinal):
 		return w.repo.explain(w.messages(), ErrFailed, "")
 	case errors.As(err, &exit) && exit.ExitCode() == incomplete:
 		return w.repo.failure(ErrIncomplete, files)

@@ -4,6 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -83,6 +87,34 @@ func TestWorkerLoginIsTested(t *testing.T) {
 			t.Errorf("without their login, workers have %q", got)
 		}
 	})
+}
+
+// The workers' key has the manual's policy: it may delete only below locks/. Amazon refuses without the words "access denied".
+func TestWorkerLoginOnAmazon(t *testing.T) {
+	t.Parallel()
+	s, access := newLeader(t, "c"), stores.StartS3(t, stores.Place{}).Repository("one")
+	repo := checked(s.cfg.Open(access, 0))(t)
+	defer repo.Close()
+	st := &store{Access: access, RepositoryID: checked(repo.ID(t.Context()))(t)}
+	checked(s.Replica.Commit(t.Context(), checked(storeRecords.Put(s.Replica.Snapshot(), "one", st))(t)))(t)
+
+	bucket := checked(url.Parse(strings.TrimPrefix(access.Repository, "s3:")))(t)
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: bucket.Host})
+	policy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodDelete || strings.Contains(r.URL.Path, "/locks/") {
+			proxy.ServeHTTP(w, r)
+			return
+		}
+		w.WriteHeader(http.StatusForbidden)
+		fmt.Fprint(w, "<Error><Code>AccessDenied</Code><Message>User: arn:aws:iam::1:user/workers is not authorized to perform: s3:DeleteObject</Message></Error>")
+	}))
+	defer policy.Close()
+
+	workers := api.StoreLocation{Repository: "s3:" + policy.URL + bucket.Path, Env: access.Env}
+	res := checked(s.updateStore(t.Context(), &api.UpdateStoreRequest{Name: "one", Workers: &workers}))(t)
+	if got := checked(s.listStores(t.Context(), nil))(t).Stores[0].Workers; got != api.WorkersAppendOnly {
+		t.Errorf("the workers' login is %q: %q", got, res.Warnings)
+	}
 }
 
 // The worker's backup fails, and it calls its own snapshot and those of others torn.
