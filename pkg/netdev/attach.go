@@ -274,57 +274,7 @@ func (l *Links) configureHost(host netlink.Link, addrs []netip.Addr) error {
 	if err := netlink.LinkSetUp(host); err != nil {
 		return fmt.Errorf("set up: %w", err)
 	}
-	if err := takeOver(index, addrs[0]); err != nil {
-		return err
-	}
-	source := l.ownAddr()
-	for _, addr := range addrs {
-		if err := routeToTask(index, addr, source); err != nil {
-			return err
-		}
-		// The route comes first, because Repair expects one for each neighbour entry.
-		if err := netlink.NeighSet(neighbour(index, addr, addrs[0])); err != nil {
-			return fmt.Errorf("set neighbour %s: %w", addr, err)
-		}
-	}
-	return nil
-}
-
-// takeOver removes an address from the neighbours of another device. The slot's previous task had the same
-// address, and its interface may still exist. Repair would otherwise route the address there again.
-func takeOver(index int, addr netip.Addr) error {
-	routes, _ := netlink.RouteGet(addr.AsSlice()) // fails if the node has no route
-	if len(routes) == 0 || routes[0].LinkIndex == index || routes[0].Gw != nil {
-		return nil
-	}
-	err := netlink.NeighDel(neighbour(routes[0].LinkIndex, addr, addr))
-	if err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ENODEV) {
-		return fmt.Errorf("take %s from the previous task: %w", addr, err)
-	}
-	return nil
-}
-
-// ownAddr returns the source address of the node's packets to tasks, nil while the uplink has none.
-func (l *Links) ownAddr() net.IP {
-	uplink, err := netlink.LinkByName(l.cfg.Uplink)
-	if err != nil {
-		return nil
-	}
-	if addrs := addrsOf(uplink); len(addrs) > 0 {
-		return addrs[0].AsSlice()
-	}
-	return nil
-}
-
-func routeToTask(index int, addr netip.Addr, source net.IP) error {
-	route := &netlink.Route{LinkIndex: index, Dst: single(addr)}
-	if addr.Is4() {
-		route.Scope, route.Src = netlink.SCOPE_LINK, source
-	}
-	if err := netlink.RouteReplace(route); err != nil {
-		return fmt.Errorf("set route to %s: %w", addr, err)
-	}
-	return nil
+	return l.addRoutes(hostEnd{index, addrs})
 }
 
 // neighbour returns a permanent entry: addr has the hardware address of endpoint.

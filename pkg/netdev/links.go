@@ -3,7 +3,7 @@
 //
 //	links.go        set up the node: forwarding, routes, firewall rules
 //	settings.go     the kernel settings that the node needs, at its start and after `sysctl --system`
-//	attach.go       give a task its eth0, one end of a veth pair
+//	attach.go       give a task its eth0, one end of a veth pair; task_routes.go, the node's routes to it
 //	tables.go       our nftables rules: masquerading, and what must not pass
 //	forward.go      the engine's firewall accepts tasks' packets after the admin's rules; firewalld.go, also firewalld
 //	repair.go       restore what other programs removed; watch.go says when to look
@@ -49,13 +49,16 @@ type Config struct {
 }
 
 // Links manages the task interfaces in the process's network namespace. All state is in the
-// kernel, except the members that Repair restores. Methods may be called concurrently for
+// kernel, except the members and routes that Repair restores. Methods may be called concurrently for
 // different tasks.
 type Links struct {
 	cfg Config
 
 	mu      sync.Mutex   // guards members, and the nftables table during repairs
 	members []netip.Addr // last argument of GuardMembers; nil before
+
+	endsMu sync.Mutex             // guards ends, and the routes to tasks
+	ends   map[netip.Addr]hostEnd // by the task's IPv4 address
 }
 
 func New(cfg Config) *Links {
@@ -64,7 +67,7 @@ func New(cfg Config) *Links {
 	if cfg.Sysctl == nil {
 		cfg.Sysctl = sysctl
 	}
-	return &Links{cfg: cfg}
+	return &Links{cfg: cfg, ends: make(map[netip.Addr]hostEnd)}
 }
 
 // Setup prepares the node for tasks. It is idempotent, and changes nothing that is already right.

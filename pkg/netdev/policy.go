@@ -16,14 +16,23 @@ import (
 //
 // Only a node that has other tables gets the rule: the first rule makes every lookup of a route slower.
 
-// ruleProtocol marks our rules. `ip rule` shows it as "proto 111".
-const ruleProtocol = 111
+// sparedProtocol marks our rules and unreachable routes. systemd-networkd deletes those of all other protocols
+// whenever it configures a device.
+const sparedProtocol = unix.RTPROT_KERNEL
 
-// taskRule returns the rule for a pool. It ignores all routes but those to single addresses.
-func taskRule(pool netip.Prefix, priority int) *netlink.Rule {
+// singleAddrsOnly returns the suppress_prefixlength with which a rule ignores all routes but those to single addresses.
+func singleAddrsOnly(pool netip.Prefix) int { return pool.Addr().BitLen() - 1 }
+
+// isTaskRule knows our rules by their form, because earlier versions gave them another protocol.
+func isTaskRule(r netlink.Rule) bool {
+	return r.Dst != nil && r.Table == unix.RT_TABLE_MAIN && r.SuppressPrefixlen == singleAddrsOnly(prefixOf(r.Dst))
+}
+
+// taskRule returns the rule for a pool.
+func taskRule(pool netip.Prefix, priority int, protocol uint8) *netlink.Rule {
 	rule := netlink.NewRule()
-	rule.Protocol, rule.Priority = ruleProtocol, priority
-	rule.Table, rule.SuppressPrefixlen = unix.RT_TABLE_MAIN, pool.Addr().BitLen()-1
+	rule.Protocol, rule.Priority = protocol, priority
+	rule.Table, rule.SuppressPrefixlen = unix.RT_TABLE_MAIN, singleAddrsOnly(pool)
 	rule.Dst = &net.IPNet{IP: pool.Addr().AsSlice(), Mask: net.CIDRMask(pool.Bits(), pool.Addr().BitLen())}
 	return rule
 }
@@ -52,16 +61,18 @@ func placeTaskRule(family int, pool netip.Prefix) error {
 		return fmt.Errorf("list routing rules: %w", err)
 	}
 	first := slices.IndexFunc(rules, usesOwnTable)
-	stale := slices.DeleteFunc(slices.Clone(rules), func(r netlink.Rule) bool { return r.Protocol != ruleProtocol || r.Dst == nil })
+	stale := slices.DeleteFunc(slices.Clone(rules), func(r netlink.Rule) bool { return !isTaskRule(r) })
 	if first >= 0 && pool.IsValid() {
 		priority := max(0, rules[first].Priority-1)
-		if err := netlink.RuleAdd(taskRule(pool, priority)); err != nil && !errors.Is(err, unix.EEXIST) {
+		if err := netlink.RuleAdd(taskRule(pool, priority, sparedProtocol)); err != nil && !errors.Is(err, unix.EEXIST) {
 			return fmt.Errorf("add the routing rule for %s: %w", pool, err)
 		}
-		stale = slices.DeleteFunc(stale, func(r netlink.Rule) bool { return r.Priority == priority && prefixOf(r.Dst) == pool })
+		stale = slices.DeleteFunc(stale, func(r netlink.Rule) bool {
+			return r.Priority == priority && prefixOf(r.Dst) == pool && r.Protocol == sparedProtocol
+		})
 	}
 	for _, r := range stale {
-		if err := netlink.RuleDel(taskRule(prefixOf(r.Dst), r.Priority)); err != nil && !errors.Is(err, unix.ENOENT) {
+		if err := netlink.RuleDel(taskRule(prefixOf(r.Dst), r.Priority, r.Protocol)); err != nil && !errors.Is(err, unix.ENOENT) {
 			return fmt.Errorf("delete the routing rule for %s: %w", r.Dst, err)
 		}
 	}

@@ -59,3 +59,16 @@ func TestTasksBesideAnotherRoutingTable(t *testing.T) {
 		t.Errorf("rules after Purge:\n%s\nwant:\n%s", after, before)
 	}
 }
+
+// systemd-networkd spares only the protocol kernel. `ip rule` does not show that one.
+func TestRuleOfAnEarlierVersionIsReplaced(t *testing.T) {
+	f := newFabric(t)
+	sh(t, f.node, "ip rule add pref 5270 lookup 52")
+	in(t, f.node, f.links.Setup)
+	want := routingRules(t, f.node)
+	sh(t, f.node, "ip rule del pref 5269 proto kernel\nip rule add pref 5269 to "+f.links.cfg.Pool.String()+" lookup main suppress_prefixlength 31 proto 111")
+	in(t, f.node, f.links.Setup)
+	if got := routingRules(t, f.node); got != want {
+		t.Errorf("rules:\n%s\nwant:\n%s", got, want)
+	}
+}

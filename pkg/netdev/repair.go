@@ -4,12 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"net/netip"
 
 	"github.com/google/nftables"
-	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
 )
 
 // Repair restores what other programs have removed since Setup, Attach and GuardMembers, and
@@ -69,40 +66,4 @@ func (l *Links) hasTables() bool {
 		want[addr] = true
 	}
 	return maps.Equal(have, want)
-}
-
-// repairRoutes restores the route that Attach made for each task. The kernel deletes it when
-// the node loses the route's source address, if only for a moment.
-func (l *Links) repairRoutes() (missing bool, err error) {
-	tasks, err := l.List()
-	if err != nil || len(tasks) == 0 {
-		return false, err
-	}
-	ours := make(map[int]bool)
-	for _, index := range tasks {
-		ours[index] = true
-	}
-	neighbours, err := dump(func() ([]netlink.Neigh, error) { return netlink.NeighList(0, unix.AF_INET) })
-	if err != nil {
-		return false, fmt.Errorf("list neighbours: %w", err)
-	}
-	source := l.ownAddr()
-	for _, n := range neighbours {
-		addr, ok := netip.AddrFromSlice(n.IP)
-		if !ok || !ours[n.LinkIndex] || n.State != netlink.NUD_PERMANENT || hasRoute(n, source) {
-			continue
-		}
-		missing = true
-		if routeErr := routeToTask(n.LinkIndex, addr.Unmap(), source); !errors.Is(routeErr, unix.ENODEV) { // the task may have ended
-			err = errors.Join(err, routeErr)
-		}
-	}
-	return missing, err
-}
-
-// hasRoute reports whether the node's packets to a neighbour take the neighbour's device, and
-// come from source unless that is nil.
-func hasRoute(n netlink.Neigh, source net.IP) bool {
-	routes, err := netlink.RouteGet(n.IP)
-	return err == nil && len(routes) == 1 && routes[0].LinkIndex == n.LinkIndex && (source == nil || source.Equal(routes[0].Src))
 }

@@ -85,6 +85,7 @@ func TestRepair(t *testing.T) {
 		{"the uplink goes down and up", "ip link set up0 down\nip addr flush dev up0 scope global\nip link set up0 up\nip addr add 192.0.2.1/24 dev up0\nip route add default via 192.0.2.2"},
 		{"the network is configured again", "ip route flush type unreachable table all\nip -6 route flush type unreachable\nip addr add 192.0.2.9/24 dev up0\nip addr del 192.0.2.9/24 dev up0"},
 		{"all rules are flushed, and the engine is restarted", "nft flush ruleset\n" + engine},
+		{"a network manager configures the task's device", "ip neigh flush nud permanent dev " + DeviceName(taskA) + "\nip route flush dev " + DeviceName(taskA)},
 		{"a rule is removed", "nft flush chain ip orch postrouting"},
 		{"the members are removed", "nft flush set ip orch members"},
 	} {
@@ -109,6 +110,17 @@ func TestRepair(t *testing.T) {
 		case <-time.After(5 * settleTime):
 			return
 		}
+	}
+}
+
+// A DHCP client that restarts removes the node's address for a moment. Replies reach tasks without a repair.
+func TestRouteOutlastsAddress(t *testing.T) {
+	f, task := newFabric(t), newNS(t)
+	f.attach(t, taskA, task, addrA)
+	listen(t, f.outside, netip.AddrPortFrom(netip.IPv4Unspecified(), 8000))
+	sh(t, f.node, "ip addr del 192.0.2.1/24 dev up0\nip addr add 192.0.2.1/24 dev up0\nip route add default via 192.0.2.2")
+	if seen := seenAs(t, task, netip.AddrPortFrom(farAddr, 8000)); seen != nodeAddr.String() {
+		t.Errorf("%s sees the task as %s, want %s", farAddr, seen, nodeAddr)
 	}
 }
 

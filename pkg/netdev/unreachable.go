@@ -33,6 +33,7 @@ func (l *Links) addUnreachable() (missing bool, err error) {
 		routes = routes[:1]
 	}
 	for _, route := range routes {
+		route.Protocol = sparedProtocol // not for the removal, which must also find the routes of earlier versions
 		if addErr := netlink.RouteAdd(route); !errors.Is(addErr, unix.EEXIST) {
 			missing = true
 			err = errors.Join(err, addErr)

@@ -23,13 +23,13 @@ const (
 )
 
 // Watch calls look at once, and after each change of addresses, routing rules, nftables, tc filters, forwarding
-// or rp_filter in the node's namespace. It returns when ctx ends, or with look's error.
+// or rp_filter in the node's namespace, and after the removal of one of our routes. It returns when ctx ends, or with look's error.
 func Watch(ctx context.Context, look func() error) error {
 	changed := make(chan struct{}, 1)
 	for protocol, groups := range map[int][]uint{
 		unix.NETLINK_ROUTE: {
 			unix.RTNLGRP_IPV4_IFADDR, unix.RTNLGRP_IPV6_IFADDR, unix.RTNLGRP_IPV4_RULE, unix.RTNLGRP_IPV6_RULE, unix.RTNLGRP_TC,
-			unix.RTNLGRP_IPV4_NETCONF, unix.RTNLGRP_IPV6_NETCONF,
+			unix.RTNLGRP_IPV4_NETCONF, unix.RTNLGRP_IPV6_NETCONF, unix.RTNLGRP_IPV4_ROUTE,
 		},
 		unix.NETLINK_NETFILTER: {unix.NFNLGRP_NFTABLES},
 	} {
@@ -80,12 +80,26 @@ func relevant(m syscall.NetlinkMessage) bool {
 	if m.Header.Type == unix.RTM_NEWNETCONF || m.Header.Type == unix.RTM_DELNETCONF {
 		return undoesSetting(m)
 	}
+	if m.Header.Type == unix.RTM_NEWROUTE || m.Header.Type == unix.RTM_DELROUTE {
+		return removesOurRoute(m)
+	}
 	if m.Header.Type != unix.RTM_NEWADDR && m.Header.Type != unix.RTM_DELADDR || len(m.Data) < unix.SizeofIfAddrmsg {
 		return true
 	}
 	a := nl.DeserializeIfAddrmsg(m.Data)
 	single := a.Prefixlen == 128 || a.Family == unix.AF_INET && a.Prefixlen == 32
 	return a.Scope != unix.RT_SCOPE_LINK && (!single || a.Flags&unix.IFA_F_DEPRECATED == 0)
+}
+
+// removesOurRoute reports whether a message may be about the removal of a route to a task, or of an unreachable route.
+// The kernel sends none for the IPv4 routes of a deleted device.
+func removesOurRoute(m syscall.NetlinkMessage) bool {
+	if m.Header.Type != unix.RTM_DELROUTE || len(m.Data) < unix.SizeofRtMsg {
+		return false
+	}
+	r := nl.DeserializeRtMsg(m.Data)
+	toTask := r.Type == unix.RTN_UNICAST && r.Scope == unix.RT_SCOPE_LINK && r.Dst_len == 32
+	return toTask || r.Type == unix.RTN_UNREACHABLE
 }
 
 // undoesSetting reports whether a message about a device's settings says that forwarding was turned off, or that
