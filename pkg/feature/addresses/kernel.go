@@ -176,10 +176,9 @@ func (k *kernel) hold(i *floating.Interface, addr netip.Addr, lifetime time.Dura
 	if held && old.lifetime == lifetime && now.Sub(old.renewed) < election.Heartbeat-tick {
 		return true
 	}
-	// The kernel adds the local route of an IPv6 address a moment later. An address that is ahead leaves for a moment.
-	if !held && addr.Is6() || slices.Contains(i.Ahead, addr) {
-		k.serve(addr)
-	}
+	// The kernel may lack the address until the next renewal: a network manager removes it when it configures the
+	// interface. An address that is ahead leaves for a moment, and a new one of IPv6 gets its local route late.
+	k.serve(addr)
 	if err := k.cfg.Hold(i, addr, lifetime); err != nil {
 		k.cfg.Log.Error("cannot hold a floating address", "interface", i.Name, "err", err)
 		k.failed[addr] = now
@@ -195,7 +194,7 @@ func (k *kernel) hold(i *floating.Interface, addr netip.Addr, lifetime time.Dura
 // serve lets the data plane serve an address for a moment, whether the kernel has it or not.
 func (k *kernel) serve(addr netip.Addr) {
 	if err := k.cfg.ServeAddress(addr, election.Linger); err != nil {
-		k.cfg.Log.Warn("cannot serve a floating address while it moves; new connections may be delayed", "address", addr, "err", err)
+		k.cfg.Log.Warn("cannot serve a floating address that the kernel lacks; new connections may be delayed", "address", addr, "err", err)
 	}
 }
 
