@@ -31,7 +31,8 @@ for built in dist/*-*/; do
 		for format in deb rpm; do
 			PROGRAM=${built}orch $NFPM package --config dist/nfpm.yaml --packager "$format" --target dist/
 		done
-		cp -r dist/share packaging/install.sh packaging/uninstall.sh packaging/orch.service packaging/orch.default packaging/needrestart.conf "dist/$name/"
+		cp -r dist/share packaging/install.sh packaging/uninstall.sh packaging/orch.service packaging/orch.default packaging/needrestart.conf \
+			packaging/networkd.network packaging/networkmanager.conf "dist/$name/"
 		;;
 	darwin-*) cp -r dist/share "dist/$name/" ;;
 	windows-*)

@@ -12,6 +12,9 @@ here=$(cd "$(dirname "$0")" && pwd)
 # Before the program changes, which makes needrestart restart its services.
 [ ! -d /etc/needrestart ] || install -D -m 0644 "$here/needrestart.conf" /etc/needrestart/conf.d/orch.conf
 
+[ ! -d /etc/systemd ] || install -D -m 0644 "$here/networkd.network" /etc/systemd/network/00-orch.network
+[ ! -d /etc/NetworkManager ] || install -D -m 0644 "$here/networkmanager.conf" /etc/NetworkManager/conf.d/orch.conf
+
 # By a rename: a program that runs cannot be written to, and one that is started
 # at this moment must be whole.
 install -D -m 0755 "$1" /usr/local/bin/.orch.new
@@ -30,6 +33,7 @@ if [ "$(cat /proc/1/comm)" != systemd ]; then
 fi
 sed -e 's,/usr/bin/orch,/usr/local/bin/orch,' -e 's,/usr/share/doc,/usr/local/share/doc,' "$here/orch.service" >/etc/systemd/system/orch.service
 systemctl daemon-reload
+nmcli general reload conf 2>/dev/null || true # see postinstall.sh
 systemctl enable orch.service
 systemctl restart orch.service
 echo "install: the daemon runs; next: orch init, or orch join TOKEN@HOST:PORT"

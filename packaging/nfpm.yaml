@@ -18,6 +18,8 @@ umask: 0o022
 contents:
   - {src: "${PROGRAM}", dst: /usr/bin/orch, expand: true, file_info: {mode: 0o755}}
   - {src: packaging/orch.service, dst: /usr/lib/systemd/system/orch.service}
+  - {src: packaging/networkd.network, dst: /usr/lib/systemd/network/00-orch.network}
+  - {src: packaging/networkmanager.conf, dst: /usr/lib/NetworkManager/conf.d/orch.conf}
   - {src: packaging/orch.default, dst: /etc/default/orch, type: config|noreplace}
   - {src: packaging/needrestart.conf, dst: /etc/needrestart/conf.d/orch.conf, type: config|noreplace, packager: deb}
   - {src: dist/share/man/man1/*.gz, dst: /usr/share/man/man1/}

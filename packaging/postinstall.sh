@@ -4,4 +4,6 @@
 set -e
 [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload
+# This changes no connection. systemd-networkd is not reloaded, because it might configure the uplink again.
+nmcli general reload conf 2>/dev/null || true
 systemctl try-restart orch.service

@@ -9,7 +9,7 @@ if [ -e /etc/systemd/system/orch.service ]; then
 	[ ! -d /run/systemd/system ] || systemctl daemon-reload
 fi
 rm -f /run/orch/docker.sock /run/orch/docker.sock.holder # ends the process that holds the socket
-rm -f /etc/needrestart/conf.d/orch.conf
+rm -f /etc/needrestart/conf.d/orch.conf /etc/systemd/network/00-orch.network /etc/NetworkManager/conf.d/orch.conf
 share=/usr/local/share
 rm -f /usr/local/bin/orch "$share"/man/man1/orch.1.gz "$share"/man/man1/orch-*.1.gz \
 	"$share/bash-completion/completions/orch" "$share/zsh/site-functions/_orch" "$share/fish/vendor_completions.d/orch.fish"
