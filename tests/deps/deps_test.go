@@ -142,10 +142,10 @@ var rules = map[string]rule{
 		"github.com/containerd/errdefs",
 		"github.com/containerd/containerd/api", "google.golang.org/grpc"}},
 	"pkg/docker/images": {ours: dockerPart("pkg/input"), outside: []string{"github.com/moby/moby", "github.com/moby/docker-image-spec", "github.com/klauspost/compress",
-		"github.com/containerd/errdefs", "github.com/distribution/reference", "github.com/cpuguy83/dockercfg", "github.com/opencontainers"}},
+		"github.com/containerd/errdefs", "github.com/distribution/reference", "github.com/docker/cli/cli/config", "github.com/opencontainers"}},
 	// BuildKit's interface has types of fsutil and grpc.
 	"pkg/docker/builds": {ours: dockerPart("pkg/docker/images", "pkg/input"), outside: []string{"github.com/moby", "github.com/tonistiigi/fsutil", "google.golang.org/grpc",
-		"github.com/distribution/reference", "github.com/cpuguy83/dockercfg", "github.com/opencontainers"}},
+		"github.com/distribution/reference", "github.com/opencontainers"}},
 	"pkg/docker/localfiles":          {ours: []string{"pkg/api"}, outside: []string{"github.com/moby/go-archive"}},
 	"pkg/docker/internal/dockerd":    {ours: []string{"pkg/api"}, outside: []string{"github.com/moby/moby"}},
 	"pkg/docker/internal/dockertest": {ours: dockerPart("tests/need"), outside: []string{"github.com/moby/moby"}},

@@ -1,11 +1,11 @@
 package builds
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
 
-	"github.com/cpuguy83/dockercfg"
 	"github.com/moby/buildkit/session"
 	"github.com/moby/buildkit/session/auth"
 	"github.com/moby/buildkit/session/secrets/secretsprovider"
@@ -78,12 +78,16 @@ func (l registryLogins) Register(server *grpc.Server) { auth.RegisterAuthServer(
 
 // Credentials returns the credentials for a registry, or empty ones.
 func (registryLogins) Credentials(_ context.Context, req *auth.CredentialsRequest) (*auth.CredentialsResponse, error) {
-	user, secret, err := images.StoredLogin(dockercfg.ResolveRegistryHost(req.Host))
-	if err != nil {
+	host := req.Host
+	if host == "registry-1.docker.io" { // Docker Hub's server, whose login has the hub's name
+		host = "docker.io"
+	}
+	login, err := images.StoredLogin(host)
+	switch {
+	case err != nil:
 		return nil, fmt.Errorf("credentials for the registry %s: %w", req.Host, err)
+	case login == nil:
+		return &auth.CredentialsResponse{}, nil
 	}
-	if user == images.IdentityToken {
-		user = ""
-	}
-	return &auth.CredentialsResponse{Username: user, Secret: secret}, nil
+	return &auth.CredentialsResponse{Username: login.Username, Secret: cmp.Or(login.Token, login.Password)}, nil
 }

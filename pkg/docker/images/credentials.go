@@ -1,68 +1,104 @@
 package images
 
 import (
-	"github.com/moby/moby/api/pkg/authconfig"
-	"github.com/moby/moby/api/types/registry"
-
-	"encoding/json"
+	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
+	"os"
 	"os/exec"
+	"path/filepath"
+	"strings"
 
-	"github.com/cpuguy83/dockercfg"
 	"github.com/distribution/reference"
+	"github.com/docker/cli/cli/config"
+	"github.com/docker/cli/cli/config/configfile"
+	"github.com/docker/cli/cli/config/credentials"
+	"github.com/moby/moby/api/pkg/authconfig"
+	"github.com/moby/moby/api/types/registry"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/input"
 )
 
-// IdentityToken is the user name with which a credential helper marks a token in place of a
-// password.
-const IdentityToken = "<token>"
-
-// Credentials returns the credentials that `docker login` stored for the registry of an
-// image, or nil.
+// Credentials returns the login that the docker command would use for an image, or nil.
 func Credentials(image string) (*api.RegistryAuth, error) {
 	named, err := reference.ParseNormalizedNamed(image)
 	if err != nil {
 		return nil, fmt.Errorf("credentials for image %s: %w", image, err)
 	}
-	user, secret, err := StoredLogin(dockercfg.ResolveRegistryHost(reference.Domain(named)))
-	switch {
-	case err != nil:
+	login, err := StoredLogin(reference.Domain(named))
+	if err != nil {
 		return nil, fmt.Errorf("credentials for the registry of image %s: %w", image, err)
-	case user == "" && secret == "":
-		return nil, nil
-	case user == "" || user == IdentityToken:
-		return &api.RegistryAuth{Token: secret}, nil
 	}
-	return &api.RegistryAuth{Username: user, Password: secret}, nil
+	return login, nil
 }
 
-// StoredLogin reads a registry's credentials from Docker's configuration or from the credential
-// helper named there. Errors never contain the content of either.
-func StoredLogin(registry string) (user, secret string, err error) {
-	name, err := dockercfg.ConfigPath()
+// AddLogins gives tasks the logins for their images. It returns a warning if it finds none at all.
+func AddLogins(tasks ...*api.TaskSpec) (warnings []string, err error) {
+	logins, isFound := map[string]*api.RegistryAuth{}, false // by registry, because a helper may take seconds
+	for _, task := range tasks {
+		host := cmp.Or(api.RegistryOf(task.Image), "docker.io")
+		if _, isKnown := logins[host]; !isKnown {
+			if logins[host], err = Credentials(task.Image); err != nil {
+				return nil, err
+			}
+		}
+		task.RegistryAuth = logins[host]
+		isFound = isFound || task.RegistryAuth != nil
+	}
+	if isFound || len(tasks) == 0 {
+		return nil, nil
+	}
+	return []string{fmt.Sprintf("--with-registry-auth finds no login for %s: run `docker login` as the user who runs orch",
+		strings.Join(api.SortedKeys(logins), ", "))}, nil
+}
+
+// StoredLogin returns the login for a registry's host, or nil. Docker's own library looks in DOCKER_AUTH_CONFIG, in the
+// credential helper and in Docker's configuration. Errors never contain the content of these.
+func StoredLogin(host string) (*api.RegistryAuth, error) {
+	file, err := readDockerConfig()
 	if err != nil {
-		return "", "", err
+		return nil, err
 	}
-	data, err := input.ReadFile(name, input.MaxText)
-	if errors.Is(err, fs.ErrNotExist) {
-		data, err = []byte("{}"), nil
+	if !file.ContainsAuth() {
+		file.CredentialsStore = credentials.DetectDefaultStore("")
 	}
-	if err != nil {
-		return "", "", err
+	if isMissing(file.CredentialsStore) { // as in a configuration that was copied from Docker Desktop
+		file.CredentialsStore = ""
 	}
-	var config dockercfg.Config
-	if json.Unmarshal(data, &config) != nil {
-		return "", "", fmt.Errorf("%s is not the configuration that `docker login` writes", name)
+	maps.DeleteFunc(file.CredentialHelpers, func(_, helper string) bool { return helper != "" && isMissing(helper) })
+	switch login, err := file.GetAuthConfig(host); {
+	case err != nil:
+		return nil, fmt.Errorf("the credential helper has failed; `docker login %s` shows why", host)
+	case login.IdentityToken != "":
+		return &api.RegistryAuth{Token: login.IdentityToken}, nil
+	case login.Username != "" || login.Password != "":
+		return &api.RegistryAuth{Username: login.Username, Password: login.Password}, nil
 	}
-	user, secret, err = config.GetRegistryCredentials(registry)
-	if failed, ok := errors.AsType[*exec.ExitError](err); ok {
-		err = fmt.Errorf("the credential helper failed: %s; `docker login %s` shows why", failed.ProcessState, registry)
+	return nil, nil
+}
+
+// isMissing reports whether a credential helper is not in PATH.
+func isMissing(helper string) bool {
+	_, err := exec.LookPath("docker-credential-" + helper)
+	return err != nil
+}
+
+// readDockerConfig reads Docker's configuration. A missing file is an empty one.
+func readDockerConfig() (*configfile.ConfigFile, error) {
+	home, _ := os.UserHomeDir() // config.Dir would keep its first answer
+	file := configfile.New(filepath.Join(cmp.Or(os.Getenv(config.EnvOverrideConfigDir), filepath.Join(home, ".docker")), config.ConfigFileName))
+	data, err := input.ReadFile(file.Filename, input.MaxText)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
 	}
-	return user, secret, err
+	if file.LoadFromReader(bytes.NewReader(data)) != nil {
+		return nil, fmt.Errorf("%s is not the configuration that `docker login` writes", file.Filename)
+	}
+	return file, nil
 }
 
 // EncodeAuth encodes credentials for the engine's API.

@@ -28,6 +28,34 @@ func TestCredentials(t *testing.T) {
 	}
 }
 
+func TestLoginsThatDockerFinds(t *testing.T) {
+	const login = `{"auth": "Y2k6c2VjcmV0"}` // ci:secret
+	for name, place := range map[string]struct{ file, variable string }{
+		"a key with a scheme": {file: `{"auths": {"https://registry.example.com/v2/": ` + login + `}}`},
+		"the variable":        {file: `{}`, variable: `{"auths": {"registry.example.com": ` + login + `}}`},
+		"a helper":            {file: `{"credHelpers": {"registry.example.com": "test"}}`},
+		"a missing helper":    {file: `{"credsStore": "desktop", "auths": {"registry.example.com": ` + login + `}}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := dockertest.Tree(t, map[string]string{"config.json": place.file, "docker-credential-test": "#!/bin/sh\necho '{\"Username\": \"ci\", \"Secret\": \"secret\"}'\n"})
+			if err := os.Chmod(filepath.Join(dir, "docker-credential-test"), 0o700); err != nil {
+				t.Fatal(err)
+			}
+			t.Setenv("PATH", dir)
+			t.Setenv("DOCKER_CONFIG", dir)
+			t.Setenv("DOCKER_AUTH_CONFIG", place.variable)
+			private, public := &api.TaskSpec{Image: "registry.example.com/shop:1"}, &api.TaskSpec{Image: "redis"}
+			warnings, err := AddLogins(private, public)
+			if diff := cmp.Diff(&api.RegistryAuth{Username: "ci", Password: "secret"}, private.RegistryAuth); diff != "" || err != nil || len(warnings) > 0 {
+				t.Errorf("%v, %q (-want +got):\n%s", err, warnings, diff)
+			}
+			if warnings, _ := AddLogins(public); public.RegistryAuth != nil || !strings.Contains(strings.Join(warnings, ""), "no login for docker.io") {
+				t.Errorf("without a login, it warns %q", warnings)
+			}
+		})
+	}
+}
+
 // Errors in Docker's configuration or in a credential helper never show passwords.
 func TestCredentialsStaySecret(t *testing.T) {
 	dir := dockertest.Tree(t, map[string]string{"docker-credential-broken": "#!/bin/sh\necho hunter2; exit 1\n"})

@@ -9,27 +9,22 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/cpuguy83/dockercfg"
-
 	"github.com/orch-dev/orch/pkg/input"
 )
 
 // ContextHost returns the socket or named pipe of the current `docker context`, or "". Docker Desktop, Colima
 // and OrbStack announce their engines that way.
 func ContextHost() string {
-	path, err := dockercfg.ConfigPath()
+	config, err := readDockerConfig()
 	if err != nil {
 		return ""
 	}
-	var config struct{ CurrentContext string }
 	var meta struct {
 		Endpoints struct{ Docker struct{ Host string } }
 	}
 	// A missing or damaged file names no context.
-	data, _ := input.ReadFile(path, input.MaxText)
-	_ = json.Unmarshal(data, &config)
 	id := sha256.Sum256([]byte(cmp.Or(os.Getenv("DOCKER_CONTEXT"), config.CurrentContext)))
-	data, _ = input.ReadFile(filepath.Join(filepath.Dir(path), "contexts", "meta", fmt.Sprintf("%x", id), "meta.json"), input.MaxText)
+	data, _ := input.ReadFile(filepath.Join(filepath.Dir(config.Filename), "contexts", "meta", fmt.Sprintf("%x", id), "meta.json"), input.MaxText)
 	_ = json.Unmarshal(data, &meta)
 	if host := meta.Endpoints.Docker.Host; strings.HasPrefix(host, "unix://") || strings.HasPrefix(host, "npipe://") {
 		return host

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/compose"
 	"github.com/orch-dev/orch/pkg/docker/images"
@@ -50,12 +51,14 @@ func (f *ImageFlags) When() (api.Resolve, error) {
 	return resolve, nil
 }
 
-// Credentials returns the registry credentials for an image, nil without --with-registry-auth.
-func (f *ImageFlags) Credentials(image string) (*api.RegistryAuth, error) {
+// AddLogins gives tasks the logins for their images, if --with-registry-auth is given.
+func (f *ImageFlags) AddLogins(cmd *cobra.Command, tasks ...*api.TaskSpec) error {
 	if !f.Auth {
-		return nil, nil
+		return nil
 	}
-	return images.Credentials(image)
+	warnings, err := images.AddLogins(tasks...)
+	cli.PrintWarnings(cmd, warnings)
+	return err
 }
 
 // Prepare applies the flags to a request. It returns the builds that the flags allow.
@@ -66,11 +69,12 @@ func (f *ImageFlags) Prepare(cmd *cobra.Command, req *api.DeployRequest, builds 
 	if cmd.Flags().Changed("resolve-image") { // the command line overrides the file
 		req.Pull = nil
 	}
+	var tasks []*api.TaskSpec
 	for i := range req.Services {
-		task := &req.Services[i].Task
-		if task.RegistryAuth, err = f.Credentials(task.Image); err != nil {
-			return nil, err
-		}
+		tasks = append(tasks, &req.Services[i].Task)
+	}
+	if err := f.AddLogins(cmd, tasks...); err != nil {
+		return nil, err
 	}
 	if f.noBuild {
 		return nil, nil

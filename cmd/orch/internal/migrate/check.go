@@ -19,6 +19,7 @@ func (m *migration) planMove(state *planner.State, group planner.Group) *planner
 	if len(move.Refusals) > 0 {
 		return move
 	}
+	move.Warnings = append(move.Warnings, m.loginWarnings(move)...)
 	for _, stack := range move.Stacks {
 		plan, err := m.rehearse(stack, &state.Orch)
 		if err != nil {
@@ -33,6 +34,19 @@ func (m *migration) planMove(state *planner.State, group planner.Group) *planner
 		}
 	}
 	return move
+}
+
+// loginWarnings says if --with-registry-auth finds no login. The rehearsal reports an error.
+func (m *migration) loginWarnings(move *planner.Move) []string {
+	if !m.options.RegistryAuth {
+		return nil
+	}
+	var tasks []*api.TaskSpec
+	for _, s := range move.Services() {
+		tasks = append(tasks, &api.TaskSpec{Image: s.Spec.TaskTemplate.ContainerSpec.Image})
+	}
+	warnings, _ := images.AddLogins(tasks...)
+	return warnings
 }
 
 // noteOtherImages names the services whose image has other content on this machine, which later deploys prefer.

@@ -117,6 +117,5 @@ func (s *serviceCreate) request(cmd *cobra.Command, args []string) (*api.SetServ
 	if req.Resolve, err = s.images.When(); err != nil {
 		return nil, err
 	}
-	req.Spec.Task.RegistryAuth, err = s.images.Credentials(spec.Task.Image)
-	return req, err
+	return req, s.images.AddLogins(cmd, &req.Spec.Task)
 }

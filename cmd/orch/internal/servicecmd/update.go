@@ -148,8 +148,8 @@ func (u *serviceUpdate) change(cmd *cobra.Command, req *api.SetServiceRequest) (
 		}
 		task.Pin = api.ImagePin{}
 	}
-	task.RegistryAuth, err = u.images.Credentials(task.Image)
-	return err
+	task.RegistryAuth = nil // the service keeps its stored login
+	return u.images.AddLogins(cmd, task)
 }
 
 // onlyScales reports whether the command does no more than `orch service scale`. Any other update promises that the
