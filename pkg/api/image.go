@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
+	"time"
 )
 
 // ImagePin identifies the content of an image name at deploy, so that all tasks run the same
@@ -27,6 +29,17 @@ func (p ImagePin) SameContent(other ImagePin) bool {
 	return p == other
 }
 
+// IsOfNoRegistry reports whether only nodes have the image, because it was built or loaded.
+func (p ImagePin) IsOfNoRegistry() bool { return p.ID != "" && p.Digest == "" }
+
+// Runs reports whether the image is for a node's platform, as far as that is known.
+func (p ImagePin) Runs(n *Node) bool { return p.Platform.Runs(n) && p.Platforms.Runs(n) }
+
+// Keys returns the keys under which nodes list the image: see NodeImage. The zero pin has none.
+func (p ImagePin) Keys() []string {
+	return slices.DeleteFunc([]string{p.ID, p.Digest}, func(key string) bool { return key == "" })
+}
+
 // ErrImageNotHere is wrapped when a node lacks an image that is in no known registry.
 var ErrImageNotHere = errors.New("the image is not on this node")
 
@@ -46,6 +59,10 @@ type ImageStatus struct {
 	ByUser bool `json:",omitempty"`
 	// Platforms lists the platforms of the image in the registry, if Pullable.
 	Platforms PlatformList `json:",omitempty"`
+	// HidesPlatform is set if the registry's image is for one platform, which only a pull reveals.
+	HidesPlatform bool `json:",omitempty"`
+	// Limited is set if the registry has answered that it gets too many requests.
+	Limited bool `json:",omitempty"`
 	// Pulling is set while the node pulls the image by its digest, and makes progress.
 	Pulling bool `json:",omitempty"`
 	// LoginRefused is set if the registry has not accepted the request's credentials.
@@ -62,6 +79,10 @@ type ImageStatusRequest struct {
 	// Grant lets this node read the image from the called one for a while.
 	Grant NodeID `json:"grant,omitempty"`
 }
+
+// MirrorPatience is the further time that a lookup gets on an engine with a mirror of Docker Hub. Since Docker 25, the
+// engine first calls Docker Hub itself, and gives up after 15 s if a firewall drops that.
+const MirrorPatience = 20 * time.Second
 
 // RegistryAsk says when a node asks the registry for an image.
 type RegistryAsk string

@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // DefaultImageMaxAge is how long a node keeps one of orch's images after its last use.
 const DefaultImageMaxAge = 7 * 24 * time.Hour
@@ -31,20 +34,35 @@ type NodeImages struct {
 	MaxAge time.Duration `json:"maxAge,omitempty"`
 }
 
+// Find returns the image with one of the keys, or nil.
+func (l *NodeImages) Find(keys []string) *NodeImage {
+	for i := range l.Images {
+		if l.Images[i].HasKey(keys) {
+			return &l.Images[i]
+		}
+	}
+	return nil
+}
+
 // NodeImage is an image in a Docker Engine.
 type NodeImage struct {
 	ID string `json:"id"` // the engine's
 	// Keys are the image's IDs, its digests in registries, and its tags in their short form.
 	Keys []string `json:"keys"`
+	Size int64    `json:"size,omitempty"` // bytes, including layers that other images share
 	// Removable is set if orch has added the image, and no container, other image or user's tag depends on it.
 	// The remaining fields are set only then.
 	Removable bool          `json:"removable,omitempty"`
 	Name      string        `json:"name,omitempty"` // under which orch got the image, if any
-	Size      int64         `json:"size,omitempty"` // bytes, including layers that other images share
 	Unused    time.Duration `json:"unused,omitempty"`
 }
 
-// CopyImageRequest makes a node copy an image from a node that has granted it.
+// HasKey reports whether the image has one of the keys.
+func (i *NodeImage) HasKey(keys []string) bool {
+	return slices.ContainsFunc(i.Keys, func(key string) bool { return slices.Contains(keys, key) })
+}
+
+// CopyImageRequest makes a node copy an image from a node that has granted it. Only a leader of 0.6.0 sends it.
 type CopyImageRequest struct {
 	ID   string `json:"id"`
 	From Node   `json:"from"`

@@ -80,6 +80,15 @@ func (t *TaskSpec) InitImage(c *InitContainer) TaskSpec {
 	return spec
 }
 
+// Images returns the task's own image and those of its init containers, each as InitImage does.
+func (t *TaskSpec) Images() []TaskSpec {
+	images := []TaskSpec{{Image: t.Image, Pin: t.Pin, RegistryAuth: t.RegistryAuth}}
+	for _, c := range t.Lifecycle().PreStart {
+		images = append(images, t.InitImage(&c))
+	}
+	return images
+}
+
 // RegistryOf returns the registry in an image's name, "" for Docker Hub.
 func RegistryOf(image string) string {
 	host, _, more := strings.Cut(image, "/")

@@ -9,6 +9,9 @@ import (
 // empty if they are unknown. It is a string, so that pins can be compared.
 type PlatformList string
 
+// Platform returns a node's platform as the node names it.
+func (n *Node) Platform() Platform { return Platform{OS: n.Info.OS, Arch: n.Info.Arch} }
+
 // ListPlatforms returns a sorted list without duplicates. It leaves out "unknown", the platform of
 // attestations.
 func ListPlatforms(platforms []Platform) PlatformList {

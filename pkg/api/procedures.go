@@ -111,7 +111,7 @@ var ProposeMirrorPath = row("/orch.cluster/ProposeMirror", AccessMember, ByLeade
 // MirrorRoomPath is the procedure that asks a node how much room it has for mirrors. pkg/feature/mirrors has its response.
 var MirrorRoomPath = row("/orch.agent/MirrorRoom", AccessManager, ByNode, Reads)
 
-// FetchImagePath is the procedure that has a node get an image for a failover. pkg/feature/mirrors has its messages.
+// FetchImagePath is the procedure that has a node get an image before a task needs it. pkg/feature has its messages.
 var FetchImagePath = row("/orch.agent/FetchImage", AccessManager, ByNode, Writes)
 
 // ShutdownPath is the procedure by which a node tells the leader that its machine shuts down. pkg/reboot has its request.

@@ -17,6 +17,7 @@ const (
 	ruleNone    imageRule = iota // nowhere: each node uses its own image of that name
 	ruleGiven                    // the caller names the content
 	ruleChanged                  // the name has not changed, so the content does not either
+	ruleDigest                   // the name has a digest, so its content cannot change
 	ruleNew                      // the first deploy with ResolveChanged
 	ruleNewest                   // what the name means now
 	rulePull                     // PullAlways
@@ -50,6 +51,7 @@ const (
 // run. So a worker's answer counts only if no manager and no registry has one, and if maySupply allows it.
 var sourcesOf = map[imageRule][]imageSource{
 	ruleGiven:   {fromNodes},
+	ruleDigest:  {fromDeployed, fromOthers, fromManagers, fromRegistry, fromNodes},
 	ruleNew:     {fromManagers, fromRegistry, fromNodes, fromOthers},
 	ruleNewest:  {fromBuilt, fromRegistry, fromNewer, fromDeployed, fromNodes, fromOthers},
 	rulePull:    {fromRegistry, fromNewer, fromDeployed, fromNodes, fromOthers},
@@ -327,6 +329,9 @@ func (a *imageAnswer) pin() api.ImagePin {
 	}
 	return pin
 }
+
+// isSilent reports whether the node has not answered.
+func (a *imageAnswer) isSilent() bool { return strings.HasPrefix(a.status.Reason, noAnswer) }
 
 // created returns when the image was created, the zero time if that is unknown.
 func (a *imageAnswer) created() time.Time {

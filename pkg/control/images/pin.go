@@ -40,6 +40,9 @@ func (s *Server) pinServices(ctx context.Context, req *api.DeployRequest) (Pinne
 		}
 		old := snap.ServiceByName(spec.Name)
 		key := lookupKey{image: spec.Task.Image, id: spec.Task.Pin.ID, rule: ruleOf(req, spec, old, s.Now())}
+		if strings.Contains(key.image, "@") && slices.Contains(sourcesOf[key.rule], fromRegistry) {
+			key.rule = ruleDigest
+		}
 		key.always = req.Pull[spec.Name].Policy == api.PullAlways
 		if old != nil && change.HasImage(&old.Spec.Task, spec.Task.Image) {
 			key.deployed = old.Spec.Task.Pin
@@ -165,7 +168,7 @@ func (s *Server) lookUp(ctx context.Context, l *imageLookup) {
 	}
 	l.settle(func() []imageAnswer { return l.askFor(l.image) })
 	nodes := slices.DeleteFunc(find.Nodes(s.Replica.Snapshot()), func(n *api.Node) bool { return n.Info.Arch == "" })
-	l.addPlatforms(nodes, l.askFor)
+	l.addPlatforms(nodes, l.askFor, func() api.PlatformList { return s.revealPlatform(ctx, l) })
 }
 
 // askNodes asks all nodes whether they have the image. The node of the command gets more time, because a user may
@@ -190,29 +193,9 @@ func (l *imageLookup) unanswered() string {
 		return ""
 	}
 	for _, a := range l.nodes {
-		if a.node.ID == l.beside && strings.HasPrefix(a.status.Reason, noAnswer) {
+		if a.node.ID == l.beside && a.isSilent() {
 			return fmt.Sprintf("image %s: %s may have another one, but it %s", l.image, a.node.Hostname, a.status.Reason)
 		}
 	}
 	return ""
-}
-
-// askRegistry has nodes ask the image's registry until one gets an answer: first one manager, as
-// registries limit the number of requests, then the other managers, then the workers that may run a
-// task with the image. Only these workers see the credentials.
-func (s *Server) askRegistry(ctx context.Context, l *imageLookup, image string) (answers []imageAnswer) {
-	first := cmp.Or(l.beside, s.Node)
-	for _, match := range []func(*api.Node) bool{
-		func(n *api.Node) bool { return n.ID == first && find.IsManager(n) },
-		func(n *api.Node) bool { return n.ID != first && find.IsManager(n) },
-		func(n *api.Node) bool {
-			return !find.IsManager(n) && slices.ContainsFunc(l.users, func(p api.Placement) bool { return find.Suits(&p, n) })
-		},
-	} {
-		answers = append(answers, s.askImage(ctx, &api.ImageStatusRequest{Image: image, Ask: api.AskAlways, Auth: l.auth}, match)...)
-		if slices.ContainsFunc(answers, func(a imageAnswer) bool { return a.status.Pullable }) {
-			break
-		}
-	}
-	return answers
 }

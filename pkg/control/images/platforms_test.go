@@ -36,7 +36,7 @@ func TestPlatformsOfPin(t *testing.T) {
 		}
 		l := &imageLookup{lookupKey: lookupKey{image: "i", rule: tt.rule, deployed: tt.deployed}, nodes: tt.here}
 		l.settle(func() []imageAnswer { return ask("i") })
-		l.addPlatforms(tt.nodes, ask)
+		l.addPlatforms(tt.nodes, ask, nil)
 		if l.pin.Platforms != tt.want || requests != tt.requests {
 			t.Errorf("%s: platforms %q after %d requests, want %q after %d", name, l.pin.Platforms, requests, tt.want, tt.requests)
 		}

@@ -40,7 +40,7 @@ func (s *Server) ImageSources(ctx context.Context, req *api.ImageSourcesRequest)
 func (s *Server) SourcesFor(ctx context.Context, to *api.Node, spec *api.TaskSpec, pullFailed bool) *api.ImageSources {
 	pin := spec.Pin
 	if pin.Digest != "" {
-		key, search := pullKey{atDigest(spec.Image, pin.Digest), platformOf(to)}, &imageSearch{caller: to, pin: pin, asked: s.Now()}
+		key, search := pullKey{atDigest(spec.Image, pin.Digest), to.Platform()}, &imageSearch{caller: to, pin: pin, asked: s.Now()}
 		if !pullFailed {
 			return s.sourcesBeforePull(ctx, key, search)
 		}
@@ -101,7 +101,7 @@ func (s *Server) askPlatform(ctx context.Context, key pullKey, caller *api.Node,
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	return s.askImage(ctx, &api.ImageStatusRequest{Image: key.image, Ask: api.AskNever, Grant: caller.ID}, func(n *api.Node) bool {
-		return n.ID != caller.ID && platformOf(n) == key.platform && match(n)
+		return n.ID != caller.ID && n.Platform() == key.platform && match(n)
 	})
 }
 
@@ -109,7 +109,7 @@ func (s *Server) askPlatform(ctx context.Context, key pullKey, caller *api.Node,
 func managerInNeed(snap *api.Snapshot, key pullKey) *api.Node {
 	for _, t := range snap.Tasks {
 		n := snap.Nodes[t.NodeID]
-		if n == nil || !find.IsManager(n) || n.State != api.NodeReady || platformOf(n) != key.platform || t.Desired != api.DesiredRun {
+		if n == nil || !find.IsManager(n) || n.State != api.NodeReady || n.Platform() != key.platform || t.Desired != api.DesiredRun {
 			continue
 		}
 		needs := t.Status.State.Before(api.TaskStarting) || t.Fetch != nil && t.Status.Fetched != t.Fetch.Round

@@ -77,7 +77,7 @@ func (i *Store) Inventory(ctx context.Context, needed []string, now time.Time) (
 	list := &api.NodeImages{Engine: engine + " " + strings.TrimSpace(string(boot))}
 	keys := i.keysOf(inv)
 	for _, local := range api.SortedKeys(inv.images) {
-		img := api.NodeImage{ID: local, Keys: keys[local]}
+		img := api.NodeImage{ID: local, Keys: keys[local], Size: inv.images[local].Size}
 		isNeeded := slices.ContainsFunc(img.Keys, func(key string) bool { return slices.Contains(needed, key) })
 		if isNeeded {
 			_ = i.keep(ctx, imageNames{local, inv.images[local].RepoTags, inv.images[local].RepoDigests}) // the next inventory tries again
@@ -87,7 +87,7 @@ func (i *Store) Inventory(ctx context.Context, needed []string, now time.Time) (
 		case inv.containers[local] || isNeeded:
 			_ = os.Chtimes(i.claimFile(local), now, now) // after a failure, the image only seems older
 		case inv.free(local, c):
-			img.Removable, img.Name, img.Size, img.Unused = true, c.Name, inv.images[local].Size, max(0, now.Sub(c.used))
+			img.Removable, img.Name, img.Unused = true, c.Name, max(0, now.Sub(c.used))
 		}
 		list.Images = append(list.Images, img)
 	}

@@ -2,7 +2,6 @@ package images
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"time"
 
@@ -32,17 +31,20 @@ func (p *pulls) advancing(ref string, now time.Time) (found bool) {
 
 // pull pulls an image from its registry.
 func (i *Store) pull(ctx context.Context, ref string, credentials *api.RegistryAuth) error {
-	op := "pull image " + ref
-	auth, err := EncodeAuth(credentials)
-	if err != nil {
-		return fmt.Errorf("%s: %w", op, err)
-	}
 	this := &pull{fullDigest(ref)}
 	i.pulls.all.Store(this, time.Now())
 	defer i.pulls.all.Delete(this)
+	err := withOrWithout(credentials, func(auth string) error {
+		return i.pullAs(ctx, ref, auth, func() { i.pulls.all.Store(this, time.Now()) })
+	})
+	return registryError("pull image "+ref, err, credentials)
+}
+
+// pullAs pulls an image with an encoded login, and calls advanced at each progress.
+func (i *Store) pullAs(ctx context.Context, ref, auth string, advanced func()) error {
 	res, err := i.cli().ImagePull(ctx, ref, client.ImagePullOptions{RegistryAuth: auth})
 	if err != nil {
-		return registryError(op, err, credentials)
+		return err
 	}
 	defer res.Close()
 	type step struct {
@@ -55,7 +57,7 @@ func (i *Store) pull(ctx context.Context, ref string, credentials *api.RegistryA
 			err = m.Error
 		}
 		if err != nil {
-			return registryError(op, err, credentials)
+			return err
 		}
 		now := step{status: m.Status}
 		if m.Progress != nil {
@@ -63,7 +65,7 @@ func (i *Store) pull(ctx context.Context, ref string, credentials *api.RegistryA
 		}
 		if layers[m.ID] != now {
 			layers[m.ID] = now
-			i.pulls.all.Store(this, time.Now())
+			advanced()
 		}
 	}
 	return nil

@@ -24,16 +24,36 @@ const maxRefusal = 200
 // on only the text: the error code with the registry's message, or else the status.
 var refusal = regexp.MustCompile(`(?im)(?:^|: )((?:unauthorized|denied)(?:: .*)?)$|\b(HTTP 40[13]|401 Unauthorized|403 Forbidden)\b`)
 
+// withOrWithout calls a registry with a login, which may be nil. After a refusal it tries without, because some
+// registries refuse an expired token even for a public image. If that fails too, it returns the first error.
+func withOrWithout(login *api.RegistryAuth, call func(auth string) error) error {
+	auth, err := EncodeAuth(login)
+	if err != nil {
+		return err
+	}
+	err = call(auth)
+	if err != nil && login != nil && refusalIn(err) != "" && call("") == nil {
+		return nil
+	}
+	return err
+}
+
+// refusalIn returns the words with which a registry has refused a request, and "" for any other error.
+func refusalIn(err error) string {
+	text := dockerd.Plain(err.Error())
+	if found := refusal.FindStringSubmatch(text); found != nil {
+		return found[1] + found[2]
+	}
+	if message, is := strings.CutPrefix(text, "error from registry: "); is && (cerrdefs.IsUnauthorized(err) || cerrdefs.IsPermissionDenied(err)) {
+		return message // a pull with containerd's image store
+	}
+	return ""
+}
+
 // loginProblem returns the message for a registry that has refused the credentials, and "" for any other error.
 func loginProblem(err error, credentials *api.RegistryAuth) string {
-	text := dockerd.Plain(err.Error())
-	var words string
-	if found := refusal.FindStringSubmatch(text); found != nil {
-		words = found[1] + found[2]
-	} else if message, is := strings.CutPrefix(text, "error from registry: "); is && (cerrdefs.IsUnauthorized(err) || cerrdefs.IsPermissionDenied(err)) {
-		words = message // a pull with containerd's image store
-	}
-	if credentials == nil || words == "" || strings.Contains(text, noSuchRepository) {
+	words := refusalIn(err)
+	if credentials == nil || words == "" || strings.Contains(err.Error(), noSuchRepository) {
 		return ""
 	}
 	if len(words) > maxRefusal {

@@ -3,7 +3,6 @@ package images
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -13,17 +12,12 @@ import (
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/distribution/reference"
 	"github.com/moby/moby/api/types/image"
-	"github.com/moby/moby/client"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/docker/internal/dockerd"
 )
 
-// registryTimeout limits a registry lookup, because a user waits for the result.
-const registryTimeout = 5 * time.Second
-
-// ImageStatus reports whether the node has the image and, if asked, whether the registry
-// has it. The registry gets five seconds to answer.
+// ImageStatus reports whether the node has the image and, if asked, whether the registry has it.
 func (i *Store) ImageStatus(ctx context.Context, req *api.ImageStatusRequest) (api.ImageStatus, error) {
 	ref := req.Image
 	pulling := i.pulls.advancing(ref, time.Now()) // first, or a pull that just ends would seem to have failed
@@ -32,38 +26,8 @@ func (i *Store) ImageStatus(ctx context.Context, req *api.ImageStatusRequest) (a
 	if err != nil || req.Ask == api.AskNever || status.Present && req.Ask != api.AskAlways || strings.HasPrefix(ref, "sha256:") {
 		return status, err
 	}
-	auth, err := EncodeAuth(req.Auth)
-	if err != nil {
-		return status, fmt.Errorf("look up image %s: %w", ref, err)
-	}
-	askCtx, cancel := context.WithTimeout(ctx, registryTimeout)
-	defer cancel()
-	remote, err := i.cli().DistributionInspect(askCtx, ref, client.DistributionInspectOptions{EncodedRegistryAuth: auth})
-	switch {
-	case err == nil:
-		status.Pullable, status.Digest = true, remote.Descriptor.Digest.String()
-		var platforms []api.Platform
-		for _, p := range remote.Platforms {
-			platforms = append(platforms, api.Platform{OS: p.OS, Arch: p.Architecture})
-		}
-		status.Platforms = api.ListPlatforms(platforms)
-		return status, nil
-	case ctx.Err() != nil:
-		return status, dockerd.Wrap("look up image "+ref, ctx.Err())
-	case errors.Is(err, context.DeadlineExceeded):
-		status.Reason = fmt.Sprintf("its registry did not answer within %s", registryTimeout)
-	case dockerd.Unreachable(err):
-		return status, dockerd.Wrap("look up image "+ref, err)
-	case loginProblem(err, req.Auth) != "":
-		status.LoginRefused, status.Reason = true, loginProblem(err, req.Auth)
-		return status, nil
-	default:
-		status.Reason = registryProblem(err)
-	}
-	if !status.Present {
-		status.Reason = "not on the node, and " + status.Reason
-	}
-	return status, nil
+	err = i.lookUp(ctx, ref, req.Auth, &status)
+	return status, err
 }
 
 // imageHere reports whether the engine has an image under this name.
