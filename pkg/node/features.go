@@ -43,7 +43,7 @@ func (m *member) listFeatures() feature.List {
 			Changed: m.agent.Changed, MirrorIsMounted: m.mirrors.IsMounted, Log: m.log,
 		}),
 		mirrors.New(m.mirrors),
-		mirrors.NewImages(mirrors.ImagesConfig{Engine: m.engine, ImagesOf: m.managers.Images}),
+		mirrors.NewImages(imagegc.Deliver),
 		mirrors.NewGuards(m.mirrors, m.engine.GuardVolumes),
 		backups.New(backups.Config{
 			Hostname: m.Hostname, Engine: m.engine, Peers: m.peers, View: m.view, Log: m.log.With("part", "backups"),
@@ -63,7 +63,7 @@ func (m *member) listFeatures() feature.List {
 			Hostname: m.Hostname, Local: m.localClient(), QuorumFile: filepath.Join(m.historyDir(), "quorum-notified.json"),
 		}),
 		imagegc.New(imagegc.Config{
-			MaxAge: m.ImageMaxAge, ImagesOf: m.managers.Images,
+			MaxAge: m.ImageMaxAge, Engine: m.engine, ImagesOf: m.managers.Images,
 			Store:    func() imagegc.Store { return m.engine.Images },
 			Disk:     m.imageDisk,
 			Releases: releases.List,

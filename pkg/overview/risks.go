@@ -10,7 +10,7 @@ import (
 )
 
 // Assumptions says what no forecast can know.
-const Assumptions = "This assumes that new tasks work, that registries answer, and that programs use only the memory that they reserve."
+const Assumptions = "This assumes that new tasks work, and that programs use only the memory that they reserve."
 
 // OpenRisks returns the risks that nobody has accepted.
 func OpenRisks(report *api.RiskReport) []api.Risk {

@@ -80,8 +80,13 @@ func (c *cluster) deploy(files ...string) *compose.Project {
 		req.Networks = append(req.Networks, api.NetworkSpec(n))
 	}
 	for i := range req.Services {
-		if task := &req.Services[i].Task; strings.HasPrefix(task.Image, "built") {
+		switch task := &req.Services[i].Task; task.Image {
+		case "built:1":
 			task.Pin.ID = "sha256:built"
+		case "private:1":
+			task.Pin.Digest, task.RegistryAuth = "sha256:pulled", &api.RegistryAuth{Token: "of a job"}
+		case "public:1":
+			task.Pin.Digest = "sha256:pulled"
 		}
 	}
 	plan, err := change.Make(c.Input.Input, change.Deploy{DeployRequest: req})

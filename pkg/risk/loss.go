@@ -46,7 +46,7 @@ func (l *loss) rehearse(from change.Future) {
 	l.after = from
 	l.after.Snapshot = from.Snapshot.With(down)
 	if l.hasLeader = l.hasQuorum(l.after.Snapshot); l.hasLeader {
-		l.after = change.Foresee(from.Input, down, func(t *api.Task) bool { return l.missingImage(&t.Spec) != "" })
+		l.after = change.Foresee(from.Input, down, func(t *api.Task) bool { return l.missingImage(&t.Spec, l.Snapshot.Nodes[t.NodeID]) != nil })
 		l.after.Partial = l.after.Partial || from.Partial
 		for id, hadGap := range from.Gaps {
 			l.after.Gaps[id] = l.after.Gaps[id] || hadGap
@@ -113,16 +113,6 @@ func (in Input) hasQuorum(snap *api.Snapshot) bool {
 
 // survives reports whether a node is ready after the loss.
 func (l *loss) survives(id api.NodeID) bool { return id != l.node.ID && volume.IsReady(l.Snapshot, id) }
-
-// missingImage returns the name of an image of a task that no node can get after the loss, or "".
-func (l *loss) missingImage(spec *api.TaskSpec) string {
-	for _, image := range rareImagesOf(spec) {
-		if holders, known := l.Holders[image.Pin.ID]; known && !slices.ContainsFunc(holders, l.survives) {
-			return image.Image
-		}
-	}
-	return ""
-}
 
 // risks returns all results of the loss. The row on a service's data also tells whether the service is down.
 func (l *loss) risks() []api.Risk {

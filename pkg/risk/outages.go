@@ -94,8 +94,8 @@ func (l *loss) obstacle(svc *api.Service) (why, fix string) {
 		}
 		return t.Reason, suitableNode
 	}
-	if image := l.missingImage(&svc.Spec.Task); image != "" {
-		return "no other node has its image " + image, "push the image to a registry, or load it on a second node"
+	if why, fix := l.imageObstacle(svc); why != "" {
+		return why, fix
 	}
 	return "no other node runs it", suitableNode
 }

@@ -45,8 +45,8 @@ func (in Input) atEndOf(future change.Future) Input {
 type Facts struct {
 	// Voteless has the managers that are catching up. Silent has the nodes that do not report, but still have a lease.
 	Voteless, Silent []api.NodeID
-	// Holders has the nodes that have each of RareImages, by the image's ID.
-	Holders   map[string][]api.NodeID
+	// Holders has the nodes that have each of PinnedImages.
+	Holders   map[api.ImagePin][]api.NodeID
 	Addresses []api.AddressEntry
 	Stores    []Store
 	// FailingBackups has the mirrored volumes whose last attempt at a backup has failed.
@@ -106,25 +106,6 @@ func dead(n *api.Node) api.Change {
 	next.State, next.Absence = api.NodeDown, ""
 	next.AwaitedUntil = time.Time{}
 	return api.Change{Node: &next}
-}
-
-// RareImages returns the IDs of the images that are from no registry, sorted. A task needs a node that has them.
-func RareImages(snap *api.Snapshot) []string {
-	ids := map[string]bool{}
-	for _, svc := range snap.Services {
-		for _, image := range rareImagesOf(&svc.Spec.Task) {
-			ids[image.Pin.ID] = true
-		}
-	}
-	return api.SortedKeys(ids)
-}
-
-func rareImagesOf(spec *api.TaskSpec) []api.TaskSpec {
-	images := []api.TaskSpec{{Image: spec.Image, Pin: spec.Pin}}
-	for _, c := range spec.Lifecycle().PreStart {
-		images = append(images, spec.InitImage(&c))
-	}
-	return slices.DeleteFunc(images, func(image api.TaskSpec) bool { return image.Pin.ID == "" || image.Pin.Digest != "" })
 }
 
 // usersServices returns the services that users have asked for, by name.

@@ -10,7 +10,7 @@ import (
 // madeByNodes are the writing procedures that no command calls itself. The days must reach them all the same.
 var madeByNodes = []string{
 	api.CallAdmit.Path, api.CallAddToGroup.Path, api.CallDepart.Path, api.CallRenew.Path, api.CallReport.Path,
-	api.CallImageStatus.Path, api.CallImageSources.Path, api.CallNodeImages.Path, api.CallRemoveImage.Path, api.CallCopyImage.Path,
+	api.CallImageStatus.Path, api.CallImageSources.Path, api.CallNodeImages.Path, api.CallRemoveImage.Path, api.FetchImagePath,
 	api.CallTakeAddress.Path, api.CallFollowHolder.Path,
 	api.CallOpenTask.Path, api.CallRunTask.Path, api.CallTaskAttach.Path,
 	api.CallTakeBackup.Path, api.CallStageBackup.Path, api.CallLoadDump.Path, api.CallGrantVolume.Path, api.CallPullVolume.Path,
@@ -31,7 +31,7 @@ var withoutOperation = map[string]string{
 	api.CallImageCommit.Path:         needsEngine,
 	api.CallImageBuilt.Path:          needsEngine,
 	api.CallClaimImage.Path:          needsEngine,
-	api.FetchImagePath:               "the model's nodes get their images only for tasks",
+	api.CallCopyImage.Path:           "only a leader of 0.6.0 calls it",
 	api.CallEndBreakIn.Path:          "drills run it",
 }
 

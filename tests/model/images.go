@@ -105,7 +105,7 @@ func (e *engine) addImage(config, tag string, by tagger) *image {
 }
 
 func (r engineClient) EnsureImage(ctx context.Context, spec *api.TaskSpec) error {
-	if err := r.FindImage(ctx, spec); !errors.Is(err, api.ErrImageNotHere) || spec.Pin.ID != "" && spec.Pin.Digest == "" {
+	if err := r.FindImage(ctx, spec); !errors.Is(err, api.ErrImageNotHere) || spec.Pin.IsOfNoRegistry() {
 		return err
 	}
 	defer r.enter()()
@@ -122,6 +122,8 @@ func (r engineClient) EnsureImage(ctx context.Context, spec *api.TaskSpec) error
 		return nil
 	})
 }
+
+func (engineClient) EnsureSandboxImage(context.Context) error { return nil }
 
 func (r engineClient) FindImage(ctx context.Context, spec *api.TaskSpec) error {
 	defer r.enter()()

@@ -21,7 +21,7 @@ var imageOperations = []operation{
 // imageFeature returns the feature that removes old images, with a short --image-max-age.
 func (d *daemon) imageFeature() feature.Feature {
 	return imagegc.New(imagegc.Config{
-		MaxAge: time.Hour, ImagesOf: d.directory.Images, Releases: releases.List,
+		MaxAge: time.Hour, Engine: engineClient{d}, ImagesOf: d.directory.Images, Releases: releases.List,
 		Store: func() imagegc.Store { return imageStore{engineClient{d}} },
 		Disk:  func() api.DiskUsage { return api.DiskUsage{Size: 100 << 30, Free: 50 << 30} },
 	})

@@ -97,7 +97,7 @@ func (f *Fetched) Summary(snap *api.Snapshot, lost func(*api.Node) bool) (*api.R
 		}
 	}
 	for _, svc := range find.Services(snap, "") {
-		if t := &svc.Spec.Task; t.Pin.ID != "" && t.Pin.Digest == "" && svc.Editable() == nil && scratchOwner(svc.Spec.Name) == "" {
+		if t := &svc.Spec.Task; t.Pin.IsOfNoRegistry() && svc.Editable() == nil && scratchOwner(svc.Spec.Name) == "" {
 			left.Images[t.Image] = append(left.Images[t.Image], svc.Spec.Name)
 		}
 	}

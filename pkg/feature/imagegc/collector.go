@@ -3,6 +3,8 @@ package imagegc
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -13,14 +15,22 @@ import (
 )
 
 const (
-	// interval is the time between two rounds. afterDeploy replaces it after a deploy, and lets the nodes that run
-	// the new images fetch them first.
+	// interval is the time between two rounds. After a deploy, the leader looks every arrivalPoll whether its tasks have
+	// their images. A round then follows at once, because a registry's token may end with the pipeline's job.
 	interval    = time.Minute
-	afterDeploy = 10 * time.Second
-	// engineTimeout limits a node's answer, and copyTimeout a copy. An unfinished copy resumes in the next round.
+	arrivalPoll = time.Second
+	// engineTimeout limits a node's answer.
 	engineTimeout = 30 * time.Second
-	copyTimeout   = 10 * time.Minute
 )
+
+// copyRetries spares the registry, which may count each attempt.
+var copyRetries = wait.Backoff{First: interval / 2, Last: time.Hour, Factor: 2}
+
+// failure says how often a copy has failed in a row.
+type failure struct {
+	count   int
+	retryAt time.Time
+}
 
 // collector is the leader's part: it asks the nodes for their images, and applies the plans.
 type collector struct {
@@ -30,12 +40,6 @@ type collector struct {
 	// removing is held from a survey to its last removal. Otherwise two plans could keep different copies of an
 	// image, and together remove all.
 	removing wait.Mutex
-}
-
-// survey is the input of the plans.
-type survey struct {
-	engines []*engine
-	recent  []api.ReleaseImage
 }
 
 // built holds a built image for its deploy, and has the nodes of the building engine claim it.
@@ -63,7 +67,8 @@ func (c *collector) holdDuringDeploy(ctx context.Context, m *feature.Manager, re
 }
 
 func (c *collector) run(ctx context.Context, m *feature.Manager) {
-	for c.awaitRound(ctx) {
+	failures := map[spot]failure{}
+	for arriving := map[api.ImagePin]bool(nil); c.awaitRound(ctx, m, arriving); {
 		s, res, err := c.collect(ctx, m, false, false)
 		if err != nil {
 			m.Log.Warn("cannot remove old images", "err", err)
@@ -72,25 +77,43 @@ func (c *collector) run(ctx context.Context, m *feature.Manager) {
 		for _, failure := range res.Failures {
 			m.Log.Debug("old images may remain", "why", failure)
 		}
-		for _, next := range planCopies(s.engines, s.recent) {
-			if err := next.apply(ctx, m); err != nil && ctx.Err() == nil {
-				m.Log.Warn("cannot copy a release's image to a second node", "image", next.image.Image, "from", next.from.Hostname, "to", next.to.Hostname, "err", err)
+		now := m.Now()
+		maps.DeleteFunc(failures, func(_ spot, f failure) bool { return now.Sub(f.retryAt) > copyRetries.Last })
+		s.failures, arriving = failures, arrivingImages(s.snap, now)
+		for _, next := range s.planCopies(now) {
+			if next.apply(ctx, m) {
+				delete(failures, next.spot())
+			} else {
+				count := failures[next.spot()].count + 1
+				failures[next.spot()] = failure{count, m.Now().Add(copyRetries.After(count))}
 			}
 		}
 	}
 }
 
-// awaitRound waits for the next round. It returns false when ctx has ended.
-func (c *collector) awaitRound(ctx context.Context) bool {
-	due, deployed := time.After(interval), c.deployed
-	for {
+// awaitRound waits for the next round. That begins early when one of the awaited images has arrived, or after a deploy
+// whose tasks await none. It returns false when ctx has ended.
+func (c *collector) awaitRound(ctx context.Context, m *feature.Manager, awaited map[api.ImagePin]bool) bool {
+	due := time.After(interval)
+	for isDeployed := false; ; {
+		var poll <-chan time.Time
+		if isDeployed || len(awaited) > 0 {
+			poll = time.After(arrivalPoll)
+		}
 		select {
 		case <-ctx.Done():
 			return false
-		case <-deployed:
-			due, deployed = time.After(afterDeploy), nil
 		case <-due:
 			return true
+		case <-c.deployed:
+			isDeployed = true
+		case <-poll:
+			arriving := arrivingImages(m.Replica.Snapshot(), m.Now())
+			hasArrived := func(pin api.ImagePin) bool { return !arriving[pin] }
+			if len(arriving) == 0 || slices.ContainsFunc(slices.Collect(maps.Keys(awaited)), hasArrived) {
+				return true
+			}
+			awaited = arriving
 		}
 	}
 }
@@ -105,8 +128,8 @@ func (c *collector) collect(ctx context.Context, m *feature.Manager, all, onlyPl
 	}
 	res := &api.PrunedImages{Images: []api.PrunedImage{}, Failures: failures}
 	failed := make(map[*engine]bool) // an engine that hangs would delay each of its images
-	for _, p := range planRemovals(s.engines, s.recent, all) {
-		if failed[p.engine] || hasKey(p.image, c.needed(m)) { // a deploy may have come since the survey
+	for _, p := range s.planRemovals(all) {
+		if failed[p.engine] || p.image.HasKey(c.needed(m)) { // a deploy may have come since the survey
 			continue
 		}
 		if !onlyPlan {
@@ -146,8 +169,9 @@ func (c *collector) survey(ctx context.Context, m *feature.Manager) (s *survey, 
 			s.engines = append(s.engines, &engine{asked[at], a.Answer})
 		}
 	}
-	releases, err := c.releases(m.Replica.Snapshot())
-	s.recent = recentImages(releases)
+	s.snap = m.Replica.Snapshot()
+	releases, err := c.releases(s.snap)
+	s.needs = needsOf(s.snap, releases)
 	return s, failures, err
 }
 
@@ -166,14 +190,15 @@ func (p placed) remove(ctx context.Context, m *feature.Manager) error {
 	return err
 }
 
-func (c imageCopy) apply(ctx context.Context, m *feature.Manager) error {
-	ctx, cancel := context.WithTimeout(ctx, copyTimeout)
-	defer cancel()
-	id := c.image.Pin.ID
-	if _, err := rpc.Do(ctx, m.Peers.Node(c.from), api.CallImageStatus, &api.ImageStatusRequest{Image: id, Ask: api.AskNever, Grant: c.to.ID}); err != nil {
-		return err
+// apply reports whether the node has the image now. The copy gets no name, because a later deploy must not find an old
+// image under a tag.
+func (c imageCopy) apply(ctx context.Context, m *feature.Manager) bool {
+	lacks, err := Deliver(ctx, m, c.to.node, feature.FetchImage{Image: c.image.Image, Pin: c.image.Pin, Auth: c.image.RegistryAuth, Untagged: true})
+	if err != nil {
+		lacks = err.Error()
 	}
-	from := api.Node{ID: c.from.ID, Hostname: c.from.Hostname, Addr: c.from.Addr, APIPort: c.from.APIPort}
-	_, err := rpc.Do(ctx, m.Peers.Node(c.to), api.CallCopyImage, &api.CopyImageRequest{ID: id, From: from})
-	return err
+	if lacks != "" && ctx.Err() == nil {
+		m.Log.Warn("cannot give a second node an image", "image", c.image.Image, "node", c.to.node.Hostname, "err", lacks)
+	}
+	return lacks == ""
 }

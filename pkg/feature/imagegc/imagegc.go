@@ -1,6 +1,11 @@
-// Package imagegc is the feature that removes old images from the nodes, and keeps the images of recent releases on
-// two nodes. The leader decides, because only its state is sure to be current. It stores nothing: each node records
-// which images are orch's, and when they were last used.
+// Package imagegc is the feature that keeps the images of services and recent releases on two nodes, so that healing needs
+// no registry, and removes old images. The leader decides, because only its state is sure to be current. It stores
+// nothing: each node records which images are orch's, and when they were last used.
+//
+//	needs.go      which images must stay
+//	plan.go       which nodes keep them, and what is removed
+//	collector.go  the leader's rounds; holds.go protects the images of a deploy that is under way
+//	deliver.go    how the leader brings an image to a node; fetch.go is that node's part
 package imagegc
 
 import (
@@ -14,7 +19,8 @@ import (
 
 // Config is what the feature needs from its node.
 type Config struct {
-	Store func() Store
+	Store  func() Store
+	Engine Engine
 	// Disk returns the disk with the engine's images; the zero value if it is unknown.
 	Disk func() api.DiskUsage
 	// MaxAge is api.NodeImages.MaxAge.
@@ -30,7 +36,6 @@ type Store interface {
 	ClaimBuild(ctx context.Context, built *api.BuiltImage) error
 	Inventory(ctx context.Context, needed []string, now time.Time) (*api.NodeImages, error)
 	Remove(ctx context.Context, id string) error
-	ImportImage(ctx context.Context, id, name string, from api.ImageContent, progress func(done, total int64)) error
 }
 
 // New returns the feature.
@@ -70,8 +75,9 @@ func (cfg Config) serve(mux *rpc.Mux) {
 	rpc.Serve(mux, api.CallRemoveImage, func(ctx context.Context, req *api.ImageRequest) (*api.Empty, error) {
 		return &api.Empty{}, cfg.Store().Remove(ctx, req.ID)
 	})
+	rpc.Serve(mux, feature.CallFetchImage, cfg.fetch)
 	rpc.Serve(mux, api.CallCopyImage, func(ctx context.Context, req *api.CopyImageRequest) (*api.Empty, error) {
-		// Without a name, because a later deploy must not find an old image under a tag.
-		return &api.Empty{}, cfg.Store().ImportImage(ctx, req.ID, "", cfg.ImagesOf(&req.From), func(int64, int64) {})
+		image := &feature.FetchImage{Pin: api.ImagePin{ID: req.ID}, From: &api.ImageSources{}, Untagged: true}
+		return &api.Empty{}, cfg.copyFrom(ctx, image, &req.From)
 	})
 }

@@ -34,7 +34,7 @@ func TestRecentImages(t *testing.T) {
 	for _, image := range []string{"a1", "a2", "a3", "a4", "a4", "b1"} {
 		releases = append(releases, api.Release{Stack: image[:1], Images: []api.ReleaseImage{{Service: "web", Image: image}}})
 	}
-	if diff := cmp.Diff([]api.ReleaseImage{{Image: "a3"}, {Image: "a4"}, {Image: "b1"}}, recentImages(releases)); diff != "" {
+	if diff := cmp.Diff([]api.ReleaseImage{{Service: "web", Image: "a3"}, {Service: "web", Image: "a4"}, {Service: "web", Image: "b1"}}, recentImages(releases)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }

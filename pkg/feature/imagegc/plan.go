@@ -7,17 +7,27 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/scheduler"
 )
 
 const (
-	// keptCopies is the number of engines that keep each image of a recent release.
+	// keptCopies is the number of engines that keep an image.
 	keptCopies = 2
-	// filling is the used share of a disk from which images are removed before their age. It is below the share
-	// at which `orch top` warns.
+	// filling is the used share of a disk from which images are removed before their age, and none is copied there.
+	// It is below the share at which `orch top` warns.
 	filling = 0.8
 	// leastAge is how long an unused image stays on a disk that fills.
 	leastAge = 5 * time.Minute
 )
+
+// survey is the input of the plans.
+type survey struct {
+	snap    *api.Snapshot
+	engines []*engine
+	needs   []need
+	// failures counts the copies that have failed in a row.
+	failures map[spot]failure
+}
 
 // engine is a node with its images. Of nodes that share an engine, each reports all images, but only its own as
 // removable.
@@ -26,39 +36,49 @@ type engine struct {
 	*api.NodeImages
 }
 
-// placed is an image on an engine.
+// placed is an image on an engine. image is nil if the engine lacks it.
 type placed struct {
 	*engine
 	image *api.NodeImage
 }
 
-// place identifies an image on an engine.
-type place struct{ engine, image string }
+func (p placed) holds() bool { return p.image != nil }
 
-func (p placed) place() place { return place{p.Engine, p.image.ID} }
+// spot identifies an image on an engine, by any of its keys.
+type spot struct{ engine, image string }
 
-// imageCopy copies an image to a second node.
+func (p placed) spot() spot { return spot{p.Engine, p.image.ID} }
+
+// imageCopy brings an image to a further node.
 type imageCopy struct {
-	image    api.ReleaseImage
-	from, to *api.Node
+	need
+	to *engine
 }
 
+func (c imageCopy) spot() spot { return spot{c.to.Engine, c.keys()[0]} }
+
 // planRemovals returns the images to remove, on each node the longest unused first. all ignores their age.
-func planRemovals(engines []*engine, recent []api.ReleaseImage, all bool) (removals []placed) {
-	skip := make(map[place]bool)
-	for _, image := range recent {
-		holders := holdersOf(engines, image)
-		for _, p := range holders[:min(keptCopies, len(holders))] {
-			skip[p.place()] = true
+func (s *survey) planRemovals(all bool) (removals []placed) {
+	skip := make(map[spot]bool)
+	for _, n := range s.needs {
+		candidates := s.candidates(n)
+		stay := s.keepers(n, candidates)
+		if !allHold(stay) { // any holder may be the source of the copy
+			stay = candidates
+		}
+		for _, p := range stay {
+			if p.holds() {
+				skip[p.spot()] = true
+			}
 		}
 	}
-	for _, e := range engines {
+	for _, e := range s.engines {
 		disk := e.Disk
 		for _, image := range slices.SortedStableFunc(slices.Values(e.Images), func(a, b api.NodeImage) int { return cmp.Compare(b.Unused, a.Unused) }) {
 			p := placed{e, &image}
 			due := e.MaxAge > 0 && (image.Unused >= e.MaxAge || disk.Used() >= filling && image.Unused >= leastAge)
-			if image.Removable && !skip[p.place()] && (all || due) {
-				removals, skip[p.place()] = append(removals, p), true
+			if image.Removable && !skip[p.spot()] && (all || due) {
+				removals, skip[p.spot()] = append(removals, p), true
 				disk.Free += image.Size // at most: if shared layers stay, the next round removes more
 			}
 		}
@@ -66,49 +86,98 @@ func planRemovals(engines []*engine, recent []api.ReleaseImage, all bool) (remov
 	return removals
 }
 
-// planCopies returns a copy for each image that is in no registry, and on too few nodes. Drained nodes do not count.
-func planCopies(engines []*engine, recent []api.ReleaseImage) (copies []imageCopy) {
-	for _, image := range recent {
-		holders := holdersOf(engines, image)
-		if image.Pin.ID == "" || image.Pin.Digest != "" || len(holders) == 0 || len(holders) >= keptCopies && !holders[keptCopies-1].drained() {
+func allHold(engines []placed) bool {
+	return !slices.ContainsFunc(engines, func(p placed) bool { return !p.holds() })
+}
+
+// planCopies returns a copy for each keeper that lacks its image, and enters it into the survey. It leaves out the
+// images that tasks are just getting: a copy would compete with them.
+func (s *survey) planCopies(now time.Time) (copies []imageCopy) {
+	arriving := arrivingImages(s.snap, now)
+	for _, n := range s.needs {
+		candidates := s.candidates(n)
+		isHeld := slices.ContainsFunc(candidates, placed.holds)
+		if !n.mayBeCopied(isHeld) || arriving[n.image.Pin] {
 			continue
 		}
-		targets := slices.DeleteFunc(slices.Clone(engines), func(e *engine) bool {
-			return e.drained() || e.Disk.Used() >= filling || !image.Pin.Platform.Runs(e.node) ||
-				slices.ContainsFunc(holders, func(p placed) bool { return p.Engine == e.Engine })
-		})
-		if len(targets) == 0 {
-			continue
+		for _, p := range s.keepers(n, candidates) {
+			next := imageCopy{n, p.engine}
+			if p.holds() || now.Before(s.failures[next.spot()].retryAt) {
+				continue
+			}
+			copies = append(copies, next)
+			p.Images = append(p.Images, api.NodeImage{Keys: n.keys()})
+			p.Disk.Free -= sizeAmong(candidates)
 		}
-		to := slices.MinFunc(targets, func(a, b *engine) int { // managers are trusted with all stacks' data anyway
-			return cmp.Or(falseFirst(!find.IsManager(a.node), !find.IsManager(b.node)), cmp.Compare(b.Disk.Free, a.Disk.Free))
-		})
-		copies = append(copies, imageCopy{image, holders[0].node, to.node})
 	}
 	return copies
 }
 
-// holdersOf returns the engines that have an image, each once. The best ones to keep the image are first.
-func holdersOf(engines []*engine, image api.ReleaseImage) (holders []placed) {
-	keys := keysOfPin(image.Pin)
-	if len(keys) == 0 {
-		keys = keysOfName(image.Image)
-	}
-	for _, e := range engines {
-		if at := slices.IndexFunc(e.Images, func(i api.NodeImage) bool { return hasKey(&i, keys) }); at >= 0 {
-			holders = append(holders, placed{e, &e.Images[at]})
+// keepers returns the candidates that should have an image. A node can copy an image only from one of its own platform.
+// So each platform gets it on two nodes that could run its service. If there are fewer than two keepers, other holders
+// make up for them. An image from no registry goes to other nodes too, because it is lost with its last holder.
+func (s *survey) keepers(n need, candidates []placed) (keepers []placed) {
+	var others []placed
+	kept := map[api.Platform]int{}
+	for _, p := range candidates {
+		switch platform := p.node.Platform(); {
+		case kept[platform] < keptCopies && s.couldRun(n, p.node):
+			kept[platform]++
+			keepers = append(keepers, p)
+		case p.holds() || n.image.Pin.IsOfNoRegistry():
+			others = append(others, p)
 		}
 	}
-	slices.SortStableFunc(holders, func(a, b placed) int {
-		return cmp.Or(falseFirst(a.drained(), b.drained()), falseFirst(a.image.Removable, b.image.Removable),
-			falseFirst(a.Disk.Used() >= filling, b.Disk.Used() >= filling))
+	slices.SortStableFunc(others, func(a, b placed) int { // managers are trusted with all stacks' data anyway
+		return cmp.Or(falseFirst(a.drained(), b.drained()), falseFirst(!a.holds(), !b.holds()), falseFirst(a.isNewWorker(), b.isNewWorker()))
+	})
+	return append(keepers, others[:min(len(others), max(keptCopies-len(keepers), 0))]...)
+}
+
+func (p placed) isNewWorker() bool { return !p.holds() && !find.IsManager(p.node) }
+
+// couldRun reports whether a task with an image could go to a node.
+func (s *survey) couldRun(n need, node *api.Node) bool {
+	if n.service == nil || node.Availability == api.AvailabilityDrain {
+		return false
+	}
+	return n.image.Pin.Runs(node) && scheduler.Incapable(s.snap, node, []*api.Service{n.service}) == ""
+}
+
+// candidates returns the engines that have an image or could take it, each once. The best ones to keep it are first.
+func (s *survey) candidates(n need) (candidates []placed) {
+	keys := n.keys()
+	for _, e := range s.engines {
+		candidates = append(candidates, placed{e, e.Find(keys)})
+	}
+	size := sizeAmong(candidates)
+	candidates = slices.DeleteFunc(candidates, func(p placed) bool {
+		after := api.DiskUsage{Size: p.Disk.Size, Free: p.Disk.Free - size}
+		return !p.holds() && (p.drained() || after.Used() >= filling || !n.image.Pin.Runs(p.node))
+	})
+	failures := func(p placed) int { return s.failures[imageCopy{n, p.engine}.spot()].count }
+	slices.SortStableFunc(candidates, func(a, b placed) int {
+		if a.holds() && b.holds() {
+			return cmp.Or(falseFirst(a.image.Removable, b.image.Removable), falseFirst(a.Disk.Used() >= filling, b.Disk.Used() >= filling))
+		}
+		return cmp.Or(falseFirst(!a.holds(), !b.holds()), failures(a)-failures(b), cmp.Compare(b.Disk.Free, a.Disk.Free))
 	})
 	seen := make(map[string]bool)
-	return slices.DeleteFunc(holders, func(p placed) bool {
+	return slices.DeleteFunc(candidates, func(p placed) bool {
 		again := seen[p.Engine]
 		seen[p.Engine] = true
 		return again
 	})
+}
+
+// sizeAmong returns the size of an image on its holders; 0 if that is unknown.
+func sizeAmong(engines []placed) (size int64) {
+	for _, p := range engines {
+		if p.holds() {
+			size = max(size, p.image.Size)
+		}
+	}
+	return size
 }
 
 func (e *engine) drained() bool { return e.node.Availability == api.AvailabilityDrain }

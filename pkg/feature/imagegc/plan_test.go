@@ -1,7 +1,6 @@
 package imagegc
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
@@ -15,7 +14,7 @@ const day = 24 * time.Hour
 // node returns a worker with its own engine, a half-full disk of 100 bytes, and a maximum age of a week.
 func node(name string, images ...api.NodeImage) *engine {
 	return &engine{
-		&api.Node{Hostname: name, Role: api.RoleWorker, Availability: api.AvailabilityActive, Info: api.NodeInfo{Arch: "x86_64"}},
+		&api.Node{Hostname: name, Role: api.RoleWorker, Availability: api.AvailabilityActive, Info: api.NodeInfo{OS: "linux", Arch: "x86_64"}},
 		&api.NodeImages{Engine: name, Images: images, Disk: api.DiskUsage{Size: 100, Free: 50}, MaxAge: 7 * day},
 	}
 }
@@ -39,7 +38,11 @@ func unused(id string, d time.Duration) api.NodeImage {
 
 func inUse(id string) api.NodeImage { return api.NodeImage{ID: id, Keys: []string{id}} }
 
-var recent = []api.ReleaseImage{{Pin: api.ImagePin{ID: "r", Platform: api.Platform{Arch: "amd64"}}}, {Pin: api.ImagePin{ID: "pulled", Digest: "d"}}}
+// surveyOfRecent returns the survey of a cluster that has had a release with the built image r.
+func surveyOfRecent(engines []*engine) *survey {
+	snap, image := &api.Snapshot{}, api.ReleaseImage{Pin: api.ImagePin{ID: "r", Platform: api.Platform{Arch: "amd64"}}}
+	return &survey{snap: snap, engines: engines, needs: needsOf(snap, []api.Release{{Images: []api.ReleaseImage{image}}})}
+}
 
 func TestRemovals(t *testing.T) {
 	old := unused("r", 30*day)
@@ -56,42 +59,19 @@ func TestRemovals(t *testing.T) {
 			want:    []string{"a 3h", "a 2h"},
 		},
 		"a full disk keeps new images and releases": {engines: []*engine{node("a", unused("new", time.Minute), old).with(full)}},
-		"the third copy":            {engines: []*engine{node("a", old), node("b", old), node("c", old)}, want: []string{"c r"}},
-		"a copy in use counts":      {engines: []*engine{node("a", old), node("b", old), node("c", inUse("r"))}, want: []string{"b r"}},
-		"the copy on the full disk": {engines: []*engine{node("a", old).with(full), node("b", old), node("c", old)}, want: []string{"a r"}},
-		"the drained node's copy":   {engines: []*engine{node("a", old).with(drain), node("b", old), node("c", old)}, want: []string{"a r"}},
+		"the third copy":                       {engines: []*engine{node("a", old), node("b", old), node("c", old)}, want: []string{"c r"}},
+		"a copy in use counts":                 {engines: []*engine{node("a", old), node("b", old), node("c", inUse("r"))}, want: []string{"b r"}},
+		"the copy on the full disk":            {engines: []*engine{node("a", old).with(full), node("b", old), node("c", old)}, want: []string{"a r"}},
+		"the drained node's copy":              {engines: []*engine{node("a", old).with(drain), node("b", old), node("c", old)}, want: []string{"a r"}},
+		"not before its successor has arrived": {engines: []*engine{node("a", old).with(drain), node("b", old), node("c")}},
 		"a shared engine is one copy": {
 			engines: []*engine{node("a", old, unused("x", 8*day)).with(shared), node("b", old, unused("x", 8*day)).with(shared), node("c", old)},
 			want:    []string{"a x"},
 		},
 	} {
 		var got []string
-		for _, p := range planRemovals(tt.engines, recent, tt.all) {
+		for _, p := range surveyOfRecent(tt.engines).planRemovals(tt.all) {
 			got = append(got, p.node.Hostname+" "+p.image.ID)
-		}
-		if diff := cmp.Diff(tt.want, got); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", name, diff)
-		}
-	}
-}
-
-func TestCopies(t *testing.T) {
-	r := inUse("r")
-	for name, tt := range map[string]struct {
-		engines []*engine
-		want    []string
-	}{
-		"to the most room":    {[]*engine{node("a", r), node("b"), node("c").with(roomy)}, []string{"r: a to c"}},
-		"to a manager":        {[]*engine{node("a", r), node("b").with(roomy), node("c").with(manager)}, []string{"r: a to c"}},
-		"off a drained node":  {[]*engine{node("a", r).with(drain), node("b", r), node("c")}, []string{"r: b to c"}},
-		"off a shared engine": {[]*engine{node("a", r).with(shared), node("b", r).with(shared), node("c")}, []string{"r: a to c"}},
-		"two have it":         {[]*engine{node("a", r), node("b", r), node("c")}, nil},
-		"a registry has it":   {[]*engine{node("a", inUse("pulled")), node("b")}, nil},
-		"no node suits":       {[]*engine{node("a", r), node("b").with(full), node("c").with(drain), node("d").with(arm)}, nil},
-	} {
-		var got []string
-		for _, c := range planCopies(tt.engines, recent) {
-			got = append(got, fmt.Sprintf("%s: %s to %s", c.image.Pin.ID, c.from.Hostname, c.to.Hostname))
 		}
 		if diff := cmp.Diff(tt.want, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", name, diff)

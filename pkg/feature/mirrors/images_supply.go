@@ -2,22 +2,18 @@ package mirrors
 
 import (
 	"context"
-	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/feature"
-	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
 const (
-	// supplyPause separates two looks at the state, and two questions about another node's pull.
+	// supplyPause separates two looks at the state.
 	supplyPause = time.Second
-	// supplyTimeout limits one attempt. The next attempt keeps the layers that have arrived.
-	supplyTimeout = 15 * time.Minute
 	// supplyAgain is how soon a node gets an image back that a user has removed.
 	supplyAgain = time.Minute
 	// toleratedFailures in a row are no problem: after a deploy, no other node may have the image yet.
@@ -31,14 +27,13 @@ type supplier struct {
 	snapshot func() *api.Snapshot
 	changed  func() <-chan struct{}
 	commit   func(context.Context, func(*api.Snapshot) ([]api.Change, error)) (api.Index, error)
-	sources  func(ctx context.Context, to *api.Node, spec *api.TaskSpec, pullFailed bool) *api.ImageSources
-	fetch    func(context.Context, *api.Node, *fetchRequest) (*fetchResponse, error)
+	deliver  func(context.Context, *api.Node, feature.FetchImage) (lacks string, err error)
 }
 
-func supplyImages(ctx context.Context, m *feature.Manager) {
-	s := &supplier{snapshot: m.Replica.Snapshot, changed: m.Replica.Changed, commit: m.Replica.CommitPlan, sources: m.ImageSources}
-	s.fetch = func(ctx context.Context, n *api.Node, req *fetchRequest) (*fetchResponse, error) {
-		return rpc.Do(ctx, m.Peers.Node(n), callFetchImage, req)
+func (deliver DeliverImage) supply(ctx context.Context, m *feature.Manager) {
+	s := &supplier{snapshot: m.Replica.Snapshot, changed: m.Replica.Changed, commit: m.Replica.CommitPlan}
+	s.deliver = func(ctx context.Context, to *api.Node, image feature.FetchImage) (string, error) {
+		return deliver(ctx, m, to, image)
 	}
 	s.run(ctx)
 }
@@ -80,7 +75,8 @@ func (s *supplier) run(ctx context.Context) {
 // keep sees to it that a node has an image, and keeps the record of its fault up to date, until ctx ends.
 func (s *supplier) keep(ctx context.Context, id string, work *supply) {
 	for failures := 0; ; {
-		lacks, err := s.attempt(ctx, work.image.Load())
+		image := work.image.Load()
+		lacks, err := s.deliver(ctx, image.node, feature.FetchImage{Image: image.spec.Image, Pin: image.spec.Pin, Auth: image.spec.RegistryAuth, Untagged: image.isOld})
 		pause := supplyAgain
 		switch {
 		case err != nil: // the node or its engine is away, which is a problem of its own
@@ -112,60 +108,4 @@ func (s *supplier) record(ctx context.Context, id, lacks string) {
 		}
 		return imageFaults.Put(snap, id, &imageFault{Why: lacks})
 	})
-}
-
-// attempt returns why a node lacks an image after one try; "" if it has the image. It fails if the node does not answer.
-func (s *supplier) attempt(ctx context.Context, image *wantedImage) (lacks string, _ error) {
-	limited, cancel := context.WithTimeout(ctx, supplyTimeout)
-	defer cancel()
-	lacks, err := s.deliver(limited, image)
-	if err != nil && limited.Err() != nil && ctx.Err() == nil {
-		return fmt.Sprintf("it has not arrived within %v", supplyTimeout), nil
-	}
-	return lacks, err
-}
-
-// deliver takes the steps of a task's node: a copy from a trusted node, a pull, and then a copy from any node.
-// The node gets the credentials only for the pull.
-func (s *supplier) deliver(ctx context.Context, image *wantedImage) (lacks string, err error) {
-	spec := &image.spec
-	ask := func(req fetchRequest) (done bool) {
-		req.Image, req.Pin, req.Untagged = spec.Image, spec.Pin, image.isOld
-		var res *fetchResponse
-		if res, err = s.fetch(ctx, image.node, &req); err != nil {
-			return true
-		}
-		lacks = res.Lacks
-		return lacks == ""
-	}
-	if ask(fetchRequest{}) {
-		return lacks, err
-	}
-	if spec.Pin.Digest != "" {
-		if from := s.awaitPuller(ctx, image); len(from.Nodes) > 0 && ask(fetchRequest{From: from}) {
-			return lacks, err
-		}
-	}
-	why := "no node that is up has it"
-	if isBuilt := spec.Pin.ID != "" && spec.Pin.Digest == ""; !isBuilt {
-		if ask(fetchRequest{Pull: true, Auth: spec.RegistryAuth}) {
-			return lacks, err
-		}
-		why = lacks
-	}
-	from := s.sources(ctx, image.node, spec, true)
-	if len(from.Nodes) == 0 {
-		return why, nil
-	}
-	ask(fetchRequest{From: from})
-	return lacks, err
-}
-
-// awaitPuller returns the trusted sources of a registry's image, as soon as no other node has the turn to pull it.
-func (s *supplier) awaitPuller(ctx context.Context, image *wantedImage) (from *api.ImageSources) {
-	wait.Poll(ctx, supplyPause, func() bool {
-		from = s.sources(ctx, image.node, &image.spec, false)
-		return from.Puller == ""
-	})
-	return from
 }

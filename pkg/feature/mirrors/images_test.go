@@ -2,7 +2,6 @@ package mirrors
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/wait"
 )
 
@@ -71,7 +71,7 @@ func TestWantedImages(t *testing.T) {
 	wants()
 }
 
-// imageDesk is a leader's supplier, and the engine of the second copy's node.
+// imageDesk is a leader's supplier, and the images of the second copy's node.
 type imageDesk struct {
 	*world
 	changes wait.Signal
@@ -80,17 +80,13 @@ type imageDesk struct {
 	has      map[string]bool // by ID or digest
 	registry bool            // it is on
 	holder   bool            // another node has the image
-	trusted  bool            // and its word counts before a pull
-	log      []string
 }
 
-func newImageDesk(t *testing.T, pin api.ImagePin, prepare func(*imageDesk)) *imageDesk {
+func newImageDesk(t *testing.T, pin api.ImagePin) *imageDesk {
 	d := &imageDesk{world: newWorld(t, "data"), has: map[string]bool{}}
 	d.stopTask()
-	d.editTaskSpec("db", func(s *api.TaskSpec) { s.Image, s.Pin, s.RegistryAuth = "db", pin, &api.RegistryAuth{Token: "secret"} })
-	prepare(d)
-	node := ImagesConfig{Engine: d, ImagesOf: func(*api.Node) api.ImageContent { return nil }}
-	s := &supplier{changed: d.changes.Changed, sources: d.sources}
+	d.editTaskSpec("db", func(s *api.TaskSpec) { s.Image, s.Pin = "db", pin })
+	s := &supplier{changed: d.changes.Changed, deliver: d.deliver}
 	s.snapshot = func() *api.Snapshot {
 		d.mu.Lock()
 		defer d.mu.Unlock()
@@ -102,54 +98,18 @@ func newImageDesk(t *testing.T, pin api.ImagePin, prepare func(*imageDesk)) *ima
 		d.commit(plan(d.snap))
 		return 0, nil
 	}
-	s.fetch = func(ctx context.Context, _ *api.Node, req *fetchRequest) (*fetchResponse, error) {
-		d.mu.Lock()
-		defer d.mu.Unlock()
-		if req.Auth != nil && !req.Pull {
-			t.Error("the node has got credentials without a pull")
-		}
-		return node.fetch(ctx, req)
-	}
 	go s.run(t.Context())
 	return d
 }
 
-func (d *imageDesk) sources(_ context.Context, _ *api.Node, _ *api.TaskSpec, pullFailed bool) *api.ImageSources {
+func (d *imageDesk) deliver(_ context.Context, _ *api.Node, image feature.FetchImage) (lacks string, _ error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if !d.holder || !d.trusted && !pullFailed {
-		return &api.ImageSources{}
+	key := image.Pin.Keys()[0]
+	if d.has[key] = d.has[key] || d.registry || d.holder; !d.has[key] {
+		return "the registry is off", nil
 	}
-	return &api.ImageSources{Nodes: []api.Node{{Hostname: "a"}}, ID: "id"}
-}
-
-func (d *imageDesk) EnsureSandboxImage(context.Context) error { return nil }
-
-func (d *imageDesk) FindImage(_ context.Context, spec *api.TaskSpec) error {
-	if d.has[spec.Pin.ID] || d.has[spec.Pin.Digest] {
-		return nil
-	}
-	return api.ErrImageNotHere
-}
-
-func (d *imageDesk) EnsureImage(_ context.Context, spec *api.TaskSpec) error {
-	d.log = append(d.log, "pull with "+spec.RegistryAuth.Token)
-	if !d.registry {
-		return errors.New("the registry is off")
-	}
-	d.has[spec.Pin.Digest] = true
-	return nil
-}
-
-func (d *imageDesk) ImportImage(_ context.Context, id, name string, _ api.ImageContent, _ func(done, total int64)) error {
-	d.log = append(d.log, fmt.Sprintf("copy as %q", name))
-	d.has[id] = true
-	return nil
-}
-
-func (d *imageDesk) RecordDigest(_ context.Context, spec *api.TaskSpec, _ string) error {
-	d.has[spec.Pin.Digest] = true
-	return nil
+	return "", nil
 }
 
 // after lets time pass, and calls look while the supplier rests.
@@ -162,33 +122,9 @@ func (d *imageDesk) after(pause time.Duration, look func()) {
 	d.changes.Wake()
 }
 
-func TestSecondGetsItsImage(t *testing.T) {
-	built, pulled := api.ImagePin{ID: "id"}, api.ImagePin{Digest: "digest"}
-	for name, c := range map[string]struct {
-		pin     api.ImagePin
-		prepare func(*imageDesk)
-		want    []string
-	}{
-		"it has it":           {pulled, func(d *imageDesk) { d.has["digest"] = true }, nil},
-		"built":               {built, func(d *imageDesk) { d.holder = true }, []string{`copy as "db"`}},
-		"from a trusted node": {pulled, func(d *imageDesk) { d.registry, d.holder, d.trusted = true, true, true }, []string{`copy as ""`}},
-		"from the registry":   {pulled, func(d *imageDesk) { d.registry, d.holder = true, true }, []string{"pull with secret"}},
-		"the registry is off": {pulled, func(d *imageDesk) { d.holder = true }, []string{"pull with secret", `copy as ""`}},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			d := newImageDesk(t, c.pin, c.prepare)
-			d.after(time.Hour, func() {
-				if diff := cmp.Diff(c.want, d.log); diff != "" {
-					t.Errorf("%s (-want +got):\n%s", name, diff)
-				}
-			})
-		})
-	}
-}
-
 func TestImageThatCannotBeHad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := newImageDesk(t, api.ImagePin{Digest: "digest"}, func(*imageDesk) {})
+		d := newImageDesk(t, api.ImagePin{Digest: "digest"})
 		tells := func(want string) {
 			t.Helper()
 			var got []string

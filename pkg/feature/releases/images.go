@@ -26,7 +26,7 @@ func (s server) goneImages(ctx context.Context, snap *api.Snapshot, releases ...
 	gone := make(imageIDs)
 	for _, r := range releases {
 		for _, image := range r.Images {
-			if image.Pin.ID != "" && image.Pin.Digest == "" {
+			if image.Pin.IsOfNoRegistry() {
 				gone[image.Pin.ID] = true
 			}
 		}

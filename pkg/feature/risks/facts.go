@@ -3,10 +3,10 @@ package risks
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
+	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
@@ -54,7 +54,7 @@ func awaitSignsOfLife(ctx context.Context, m *feature.Manager) {
 // answers are the facts that a manager has to ask the nodes for. They do not change after ask has returned them.
 type answers struct {
 	at         time.Time
-	holders    map[string][]api.NodeID
+	holders    map[api.ImagePin][]api.NodeID
 	stores     []risk.Store
 	unanswered []string
 }
@@ -67,53 +67,38 @@ func (a *answers) addTo(in risk.Input) risk.Input {
 // covers reports whether the answers know all images of a state, and the nodes on which they run.
 func (a *answers) covers(snap *api.Snapshot) bool {
 	for _, t := range snap.Tasks {
-		pin := &t.Spec.Pin
-		if holders, known := a.holders[pin.ID]; known && t.Status.State == api.TaskRunning && !slices.Contains(holders, t.NodeID) {
+		if holders, known := a.holders[t.Spec.Pin]; known && t.Status.State == api.TaskRunning && !slices.Contains(holders, t.NodeID) {
 			return false
 		}
 	}
-	return slices.Equal(api.SortedKeys(a.holders), risk.RareImages(snap))
+	return maps.EqualFunc(a.holders, risk.PinnedImages(snap), func([]api.NodeID, bool) bool { return true })
 }
-
-// imagesAtOnce limits the calls that each node gets at a time.
-const imagesAtOnce = 8
 
 // ask asks the nodes, and keeps their answers. A node that does not answer in time keeps the images that it had.
 func (f *Forecaster) ask(ctx context.Context, m *feature.Manager, timeout time.Duration) *answers {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout) // other callers get these answers too
 	defer cancel()
 	snap, before := m.Replica.Snapshot(), cmp.Or(f.answers.Load(), &answers{})
-	next := &answers{at: m.Now(), holders: map[string][]api.NodeID{}}
-	images := risk.RareImages(snap)
-	nodes := find.ReadyNodes(snap, func(n *api.Node) bool { return !n.Info.EngineSilent })
-	statuses := make([]*api.Answers[api.ImageStatus], len(images))
-	var calls errgroup.Group
-	calls.SetLimit(imagesAtOnce)
-	calls.Go(func() error {
-		next.stores = f.Stores(ctx, m)
-		return nil
-	})
-	for i, id := range images {
-		calls.Go(func() error {
-			statuses[i] = feature.AskNodes(ctx, m, api.CallImageStatus, nodes, &api.ImageStatusRequest{Image: id, Ask: api.AskNever}, timeout)
-			return nil
-		})
-	}
-	_ = calls.Wait() // the answers have the errors
-	for i, id := range images {
+	next := &answers{at: m.Now(), holders: map[api.ImagePin][]api.NodeID{}}
+	pins := risk.PinnedImages(snap)
+	nodes := find.ReadyNodes(snap, func(n *api.Node) bool { return !n.Info.EngineSilent && len(pins) > 0 })
+	var calls sync.WaitGroup
+	calls.Go(func() { next.stores = f.Stores(ctx, m) })
+	lists := feature.AskNodes(ctx, m, api.CallNodeImages, nodes, &api.NodeImagesRequest{}, timeout).Nodes
+	calls.Wait()
+	for pin := range pins {
 		var holders []api.NodeID
-		for _, a := range statuses[i].Nodes {
-			has := slices.Contains(before.holders[id], a.Node)
-			if a.Answer != nil {
-				has = a.Answer.Present
-			} else if !slices.Contains(next.unanswered, a.Hostname) {
-				next.unanswered = append(next.unanswered, a.Hostname)
-			}
-			if has {
+		for _, a := range lists {
+			if a.Answer == nil && slices.Contains(before.holders[pin], a.Node) || a.Answer != nil && a.Answer.Find(pin.Keys()) != nil {
 				holders = append(holders, a.Node)
 			}
 		}
-		next.holders[id] = holders
+		next.holders[pin] = holders
+	}
+	for _, a := range lists {
+		if a.Answer == nil {
+			next.unanswered = append(next.unanswered, a.Hostname)
+		}
 	}
 	f.answers.Store(next)
 	return next

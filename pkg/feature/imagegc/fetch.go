@@ -1,4 +1,4 @@
-package mirrors
+package imagegc
 
 import (
 	"cmp"
@@ -7,10 +7,11 @@ import (
 	"fmt"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/feature"
 )
 
-// ImageEngine has the images of a node.
-type ImageEngine interface {
+// Engine gets the images of tasks.
+type Engine interface {
 	EnsureSandboxImage(ctx context.Context) error
 	FindImage(ctx context.Context, spec *api.TaskSpec) error
 	EnsureImage(ctx context.Context, spec *api.TaskSpec) error
@@ -18,36 +19,19 @@ type ImageEngine interface {
 	RecordDigest(ctx context.Context, spec *api.TaskSpec, id string) error
 }
 
-// fetchRequest asks a node whether it has an image. With Pull or From, the node gets a missing one.
-type fetchRequest struct {
-	Image string
-	Pin   api.ImagePin
-	Pull  bool
-	Auth  *api.RegistryAuth // for Pull
-	From  *api.ImageSources
-	// Untagged: the copy gets no name, because the name may belong to a newer image.
-	Untagged bool
-}
-
-type fetchResponse struct {
-	Lacks string // why the node does not have the image; "" if it does
-}
-
-var callFetchImage = api.UnaryCall[fetchRequest, fetchResponse]{Path: api.FetchImagePath}
-
-// fetch answers callFetchImage. It fails only if the engine is away.
-func (cfg ImagesConfig) fetch(ctx context.Context, req *fetchRequest) (*fetchResponse, error) {
+// fetch answers feature.CallFetchImage.
+func (cfg Config) fetch(ctx context.Context, req *feature.FetchImage) (*feature.FetchedImage, error) {
 	switch err := cfg.ensure(ctx, req); {
 	case err == nil:
-		return &fetchResponse{}, nil
+		return &feature.FetchedImage{}, nil
 	case errors.Is(err, api.ErrRuntimeUnavailable):
 		return nil, api.Errorf(api.CodeUnavailable, "%v", err)
 	default:
-		return &fetchResponse{Lacks: err.Error()}, nil
+		return &feature.FetchedImage{Lacks: err.Error()}, nil
 	}
 }
 
-func (cfg ImagesConfig) ensure(ctx context.Context, req *fetchRequest) error {
+func (cfg Config) ensure(ctx context.Context, req *feature.FetchImage) error {
 	if err := cfg.Engine.EnsureSandboxImage(ctx); err != nil {
 		return err
 	}
@@ -68,7 +52,7 @@ func (cfg ImagesConfig) ensure(ctx context.Context, req *fetchRequest) error {
 }
 
 // copyFrom copies an image from another node, as a task's node does.
-func (cfg ImagesConfig) copyFrom(ctx context.Context, req *fetchRequest, from *api.Node) error {
+func (cfg Config) copyFrom(ctx context.Context, req *feature.FetchImage, from *api.Node) error {
 	id, name := cmp.Or(req.From.ID, req.Pin.ID), req.Image
 	if req.Untagged || id != req.Pin.ID {
 		name = ""

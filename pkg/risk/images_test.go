@@ -1,0 +1,34 @@
+package risk_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+func TestImageOfARegistry(t *testing.T) {
+	for name, tt := range map[string]struct {
+		image            string
+		holders          []api.NodeID
+		outage, question bool
+	}{
+		"private, on one node":  {image: "private:1", holders: []api.NodeID{"n1"}, outage: true},
+		"private, on two nodes": {image: "private:1", holders: []api.NodeID{"n1", "n3"}},
+		"public, on one node":   {image: "public:1", holders: []api.NodeID{"n1"}, question: true},
+		"public, on two nodes":  {image: "public:1", holders: []api.NodeID{"n1", "n3"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, 3, 0)
+			c.deploy("services: {web: {image: '" + tt.image + "'}}")
+			c.Holders = map[api.ImagePin][]api.NodeID{{Digest: "sha256:pulled"}: tt.holders}
+			report := c.forecast()
+			outage := slices.ContainsFunc(report.Risks, func(r api.Risk) bool { return r.Kind == api.RiskOutage })
+			question := slices.ContainsFunc(report.Unknown, func(q api.OpenQuestion) bool { return strings.Contains(q.Text, tt.image) })
+			if outage != tt.outage || question != tt.question {
+				t.Errorf("the forecast has %+v, and asks %+v", report.Risks, report.Unknown)
+			}
+		})
+	}
+}
