@@ -393,7 +393,7 @@ main() {
 		need_hook_tools
 		need_current_restic
 		need_axe
-		need_without_service prometheus
+		need_without_service prometheus docker-registry
 		need_contenders
 		need_compose
 		need_current_docker

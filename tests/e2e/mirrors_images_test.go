@@ -4,11 +4,8 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
-	"net"
 	"net/http"
-	"net/http/httptest"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -45,20 +42,6 @@ func (r *privateRegistry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	}
 }
 
-func (r *privateRegistry) serveTo(t *testing.T, e *ownEngine) {
-	t.Helper()
-	server := &httptest.Server{Config: &http.Server{Handler: r}}
-	mustDo(t, vantage{netns: fmt.Sprintf("/proc/%d/ns/net", e.cmd.Process.Pid)}.in(func() (err error) {
-		if err := exec.Command("ip", "link", "set", "lo", "up").Run(); err != nil {
-			return err
-		}
-		server.Listener, err = net.Listen("tcp", privateRegistryAddr)
-		return err
-	}))
-	server.Start()
-	t.Cleanup(server.Close)
-}
-
 // imagesStack has a built image, and a sidecar with an image of the registry. Only n1 builds, and it gets no copy.
 const imagesStack = `services:
   db:
@@ -87,7 +70,7 @@ func TestSpareImages(t *testing.T) {
 	for _, node := range []string{"n1", "n2", "n3"} {
 		engines[node] = startEngine(t)
 		sockets[node] = engines[node].socket
-		registry.serveTo(t, engines[node])
+		engines[node].serve(t, privateRegistryAddr, registry)
 	}
 	c := newCluster(t, lab.Options{Datapath: lab.DatapathTC, Engines: sockets})
 	t.Cleanup(func() { // ends the containers and mounts of these engines

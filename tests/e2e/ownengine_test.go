@@ -2,9 +2,13 @@ package e2e
 
 import (
 	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -17,6 +21,7 @@ type ownEngine struct {
 	*engine
 	socket string // unix://PATH
 	args   []string
+	env    []string
 	log    *os.File
 	cmd    *exec.Cmd
 }
@@ -77,7 +82,7 @@ func startEngineIn(t *testing.T, dataRoot string) *ownEngine {
 func (e *ownEngine) start(t *testing.T) {
 	t.Helper()
 	e.cmd = exec.Command(e.args[0], e.args[1:]...)
-	e.cmd.Env = append(os.Environ(), "PATH="+os.Getenv("PATH")+":/usr/sbin:/sbin")
+	e.cmd.Env = slices.Concat(os.Environ(), e.env, []string{"PATH=" + os.Getenv("PATH") + ":/usr/sbin:/sbin"})
 	e.cmd.Stdout, e.cmd.Stderr = e.log, e.log
 	// In the machine's network namespace, `--bridge none` would delete the bridge of the machine's engine.
 	e.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Cloneflags: syscall.CLONE_NEWNET}
@@ -118,6 +123,21 @@ func (e *ownEngine) restart(t *testing.T) {
 	t.Helper()
 	e.stop(t)
 	e.start(t)
+}
+
+// serve answers HTTP at an address of the engine's loopback device, until the test ends.
+func (e *ownEngine) serve(t *testing.T, addr string, handler http.Handler) {
+	t.Helper()
+	server := &httptest.Server{Config: &http.Server{Handler: handler}}
+	mustDo(t, vantage{netns: fmt.Sprintf("/proc/%d/ns/net", e.cmd.Process.Pid)}.in(func() (err error) {
+		if err := exec.Command("ip", "link", "set", "lo", "up").Run(); err != nil {
+			return err
+		}
+		server.Listener, err = net.Listen("tcp", addr)
+		return err
+	}))
+	server.Start()
+	t.Cleanup(server.Close)
 }
 
 // hang makes the engine accept connections without answering until wake is called.
