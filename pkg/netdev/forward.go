@@ -3,6 +3,7 @@ package netdev
 import (
 	"errors"
 	"slices"
+	"strings"
 )
 
 // The Docker Engine makes iptables drop forwarded packets by default, and calls its chain for the admin's rules first
@@ -11,8 +12,13 @@ import (
 //   - The first rule of the admin's chain accepts packets for tasks. These are only replies: the uplink's eBPF program
 //     and our table drop the others (see uninvited).
 //   - A late rule of FORWARD accepts the tasks' packets. So the admin's rules decide first, and a RETURN leads to ours.
+//
+// After `iptables -F` or `iptables-restore`, FORWARD may drop by default without calling the admin's chain. So it does
+// beside ufw and an engine that uses nftables. Both rules are then at the end of FORWARD.
 const (
 	userChain       = "DOCKER-USER"
+	engineChains    = "DOCKER" // begins the name of each chain of the engine
+	iptablesFilter  = "filter"
 	iptablesForward = "FORWARD"
 )
 
@@ -23,25 +29,36 @@ var ufwDefault = []string{"ufw-after-logging-forward", "ufw6-after-logging-forwa
 type filter interface {
 	// rules returns a chain's rules; nil if there is no such chain.
 	rules(chain string) ([]filterRule, error)
-	// place leaves one rule of ours in a chain, before have[at], or last if at is len(have). If at is nowhere, it
-	// leaves none. have is the last result of rules.
-	place(chain string, have []filterRule, at int) error
+	// dropsByDefault reports whether the policy of FORWARD is DROP.
+	dropsByDefault() bool
+	// place replaces our rules in a chain by the wanted ones, before have[at], or last if at is len(have). have is
+	// the last result of rules.
+	place(chain string, have []filterRule, at int, want ...ownRule) error
 }
 
-const nowhere = -1
+// ownRule says which packets a rule of ours accepts.
+type ownRule int
+
+const (
+	foreign       ownRule = iota // the rule is another program's
+	outdated                     // the rule is from another version, or for another pool
+	acceptTasks                  // packets from tasks
+	acceptReplies                // packets for tasks
+)
 
 // filterRule is what the place of our rules depends on.
 type filterRule struct {
-	ours    bool
-	current bool   // ours, and as this version writes it in this chain
-	target  string // such as ACCEPT, or a chain; empty if the rule only counts
-	always  bool   // it matches every packet
+	own    ownRule
+	target string // such as ACCEPT, or a chain; empty if the rule only counts
+	always bool   // it matches every packet
 
 	handle uint64 // in iptables-nft
 	text   string // in iptables-legacy
 }
 
-// filters returns the filter tables that have the engine's chain.
+func (r filterRule) ours() bool { return r.own != foreign }
+
+// filters returns the filter tables that exist.
 func (l *Links) filters() ([]filter, error) {
 	var all []filter
 	for _, s := range l.sides() {
@@ -59,7 +76,7 @@ func (l *Links) filters() ([]filter, error) {
 	return all, nil
 }
 
-// allowForwarding adds our rules to the engine's firewall, or moves them to their places. It reports whether one was
+// allowForwarding adds our rules to iptables, or moves them to their places. It reports whether one was
 // missing.
 func (l *Links) allowForwarding() (missing bool, err error) {
 	const tries = 3 // another program may change the chain meanwhile
@@ -83,47 +100,67 @@ func placeRules(table filter) (missing bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	// The engine removes its jump for a moment when it starts.
-	if jump := slices.IndexFunc(forward, func(r filterRule) bool { return r.target == userChain }); jump >= 0 {
-		at, err := defaultBegins(table, forward, jump)
-		if err != nil {
-			return false, err
-		}
-		if missing, err = keepAt(table, iptablesForward, forward, at); err != nil {
-			return missing, err
-		}
+	at, err := defaultBegins(table, forward)
+	if err != nil {
+		return false, err
+	}
+	if missing, err = keepAt(table, iptablesForward, forward, at, neededInForward(table, forward)...); err != nil {
+		return missing, err
 	}
 	user, err := table.rules(userChain)
 	if err != nil || user == nil {
 		return missing, err
 	}
-	added, err := keepAt(table, userChain, user, 0)
+	added, err := keepAt(table, userChain, user, 0, acceptReplies)
 	return missing || added, err
 }
 
-// keepAt makes our rule the only one of ours in a chain, and the last before the other programs' rules in have[at:].
-func keepAt(table filter, chain string, have []filterRule, at int) (missing bool, err error) {
-	isOurs := func(r filterRule) bool { return r.ours }
-	own := slices.IndexFunc(have, isOurs)
-	inPlace := own >= 0 && (own == at || own == at-1)
-	if inPlace && have[own].current && !slices.ContainsFunc(have[own+1:], isOurs) {
+// neededInForward returns our rules for FORWARD. A table that neither the engine nor a policy closes gets none.
+func neededInForward(table filter, forward []filterRule) []ownRule {
+	switch {
+	case slices.ContainsFunc(forward, filterRule.callsUserChain):
+		return []ownRule{acceptTasks}
+	case table.dropsByDefault(), slices.ContainsFunc(forward, filterRule.callsEngine):
+		return []ownRule{acceptTasks, acceptReplies}
+	}
+	return nil
+}
+
+// keepAt makes the wanted rules the only ones of ours in a chain, and the last before the other programs' rules in have[at:].
+func keepAt(table filter, chain string, have []filterRule, at int, want ...ownRule) (missing bool, err error) {
+	now := make([]ownRule, len(have))
+	for i, r := range have {
+		now[i] = r.own
+	}
+	before, after := countForeign(have[:at]), countForeign(have[at:])
+	others := []ownRule{foreign}
+	if slices.Equal(now, slices.Concat(slices.Repeat(others, before), want, slices.Repeat(others, after))) {
 		return false, nil
 	}
-	return own < 0, table.place(chain, have, at)
+	ours := len(have) - before - after
+	return ours < len(want), table.place(chain, have, at, want...)
+}
+
+func countForeign(rules []filterRule) int {
+	return len(slices.DeleteFunc(slices.Clone(rules), filterRule.ours))
 }
 
 // defaultBegins returns the index from which FORWARD only logs and refuses what is left. Such rules stand for the
-// chain's policy, and do not apply to the engine's containers either.
-func defaultBegins(table filter, forward []filterRule, jump int) (int, error) {
-	end := jump + 1
+// chain's policy.
+//
+// A rule that refuses all packets counts only beside the engine's rules, where it spares the engine's containers too.
+// Any rule of the engine shows that, because the engine removes its jump to the admin's chain for a moment when it starts.
+func defaultBegins(table filter, forward []filterRule) (int, error) {
+	hasEngine := slices.ContainsFunc(forward, filterRule.callsEngine)
+	end := slices.IndexFunc(forward, filterRule.callsUserChain) + 1
 	for ; end < len(forward) && !slices.Contains(ufwDefault, forward[end].target); end++ {
 		if refuses, err := refusesAll(table, forward[end]); err != nil {
 			return 0, err
-		} else if refuses {
+		} else if refuses && hasEngine {
 			break
 		}
 	}
-	for forward[end-1].logs() || forward[end-1].ours {
+	for end > 0 && (forward[end-1].logs() || forward[end-1].ours()) {
 		end--
 	}
 	return end, nil
@@ -146,6 +183,10 @@ func refusesAll(table filter, r filterRule) (bool, error) {
 	return false, err
 }
 
+func (r filterRule) callsUserChain() bool { return r.target == userChain }
+
+func (r filterRule) callsEngine() bool { return strings.HasPrefix(r.target, engineChains) }
+
 func (r filterRule) logs() bool { return r.target == "LOG" || r.target == "NFLOG" }
 
 func (l *Links) removeAllowForwarding() error {
@@ -153,8 +194,8 @@ func (l *Links) removeAllowForwarding() error {
 	for _, table := range tables {
 		for _, chain := range []string{iptablesForward, userChain} {
 			have, chainErr := table.rules(chain)
-			if len(have) > 0 {
-				chainErr = table.place(chain, have, nowhere)
+			if chainErr == nil {
+				_, chainErr = keepAt(table, chain, have, 0)
 			}
 			err = errors.Join(err, chainErr)
 		}

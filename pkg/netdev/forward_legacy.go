@@ -24,47 +24,78 @@ const lockSeconds = "5"
 type legacyFilter struct {
 	side
 	program string
+	policy  string // of FORWARD
 	chains  map[string][]filterRule
 }
 
-// findLegacyFilter returns nil if the table lacks the engine's chain, or cannot be read.
-func findLegacyFilter(s side) *legacyFilter {
-	program, tables := "iptables-legacy", "ip_tables_names"
-	if s.family == nftables.TableFamilyIPv6 {
-		program, tables = "ip6tables-legacy", "ip6_tables_names"
-	}
+// legacyPrograms has the program of each address family, and the file in /proc/net that lists its tables.
+var legacyPrograms = map[nftables.TableFamily]struct{ program, tables string }{
+	nftables.TableFamilyIPv4: {"iptables-legacy", "ip_tables_names"},
+	nftables.TableFamilyIPv6: {"ip6tables-legacy", "ip6_tables_names"},
+}
+
+// legacyNoise matches what changes in a saved table although its rules stay: dates, and the counters of chains.
+var legacyNoise = regexp.MustCompile(`(?m)^#.*\n| \[\d+:\d+\]$`)
+
+// saveLegacy returns the text of a filter table; "" if the table does not exist or cannot be read. It takes no lock,
+// because a script that calls iptables without --wait would fail meanwhile.
+func saveLegacy(family nftables.TableFamily) string {
+	legacy := legacyPrograms[family]
 	// Check first whether the table exists, because the program would create it.
-	names, err := os.ReadFile("/proc/thread-self/net/" + tables)
-	if err != nil || !slices.Contains(strings.Fields(string(names)), "filter") {
-		return nil
+	names, err := os.ReadFile("/proc/thread-self/net/" + legacy.tables)
+	if err != nil || !slices.Contains(strings.Fields(string(names)), iptablesFilter) {
+		return ""
 	}
-	out, err := exec.Command(program, "-w", lockSeconds, "-S").Output()
+	out, err := exec.Command(legacy.program+"-save", "-t", iptablesFilter).Output()
 	if err != nil {
-		return nil
+		return ""
 	}
-	f := &legacyFilter{side: s, program: program, chains: make(map[string][]filterRule)}
-	for line := range strings.Lines(string(out)) {
-		verb, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
-		chain, text, _ := strings.Cut(rest, " ")
-		if verb == "-A" {
-			f.chains[chain] = append(f.chains[chain], f.read(chain, text))
-		} else {
+	return legacyNoise.ReplaceAllString(string(out), "")
+}
+
+// legacyRules returns a text that changes with the filter tables. The kernel reports no changes of iptables-legacy.
+func legacyRules() string {
+	return saveLegacy(nftables.TableFamilyIPv4) + saveLegacy(nftables.TableFamilyIPv6)
+}
+
+// findLegacyFilter returns nil if the table does not exist, or cannot be read.
+func findLegacyFilter(s side) *legacyFilter {
+	f := &legacyFilter{side: s, program: legacyPrograms[s.family].program, chains: make(map[string][]filterRule)}
+	for line := range strings.Lines(saveLegacy(s.family)) {
+		first, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if chain, declares := strings.CutPrefix(first, ":"); declares {
 			f.chains[chain] = []filterRule{}
+			if chain == iptablesForward {
+				f.policy = rest
+			}
+		} else if first == "-A" {
+			chain, text, _ := strings.Cut(rest, " ")
+			f.chains[chain] = append(f.chains[chain], f.read(text))
 		}
 	}
-	if f.chains[userChain] == nil {
+	if f.chains[iptablesForward] == nil {
 		return nil
 	}
 	return f
 }
+
+func (f *legacyFilter) dropsByDefault() bool { return f.policy == "DROP" }
 
 var (
 	legacyComment = regexp.MustCompile(`-m comment --comment ("(\\.|[^"\\])*"|\S+) ?`)
 	legacyTarget  = regexp.MustCompile(`(?:^| )-[jg] (\S+)`)
 )
 
-func (f *legacyFilter) read(chain, text string) filterRule {
-	r := filterRule{text: text, ours: strings.HasSuffix(text, legacyMark), current: text == f.ownRule(chain)}
+func (f *legacyFilter) read(text string) filterRule {
+	r := filterRule{text: text}
+	switch {
+	case text == f.text(acceptTasks):
+		r.own = acceptTasks
+	case text == f.text(acceptReplies):
+		r.own = acceptReplies
+	case strings.HasSuffix(text, legacyMark):
+		r.own = outdated
+	}
 	plain := legacyComment.ReplaceAllString(text, "")
 	if at := legacyTarget.FindStringSubmatchIndex(plain); at != nil {
 		r.target, r.always = plain[at[2]:at[3]], at[0] == 0
@@ -72,9 +103,9 @@ func (f *legacyFilter) read(chain, text string) filterRule {
 	return r
 }
 
-// ownRule is written as the program prints it.
-func (f *legacyFilter) ownRule(chain string) string {
-	if chain == userChain {
+// text returns a rule of ours as the program prints it.
+func (f *legacyFilter) text(own ownRule) string {
+	if own == acceptReplies {
 		return fmt.Sprintf("-d %s -o %s%s", f.pool, anyTaskDevice, legacyMark)
 	}
 	return fmt.Sprintf("-s %s -i %s%s", f.pool, anyTaskDevice, legacyMark)
@@ -83,21 +114,18 @@ func (f *legacyFilter) ownRule(chain string) string {
 func (f *legacyFilter) rules(chain string) ([]filterRule, error) { return f.chains[chain], nil }
 
 // place is one transaction. It deletes rules by their text, because the number of a rule may be another rule's by now.
-func (f *legacyFilter) place(chain string, have []filterRule, at int) error {
+func (f *legacyFilter) place(chain string, have []filterRule, at int, want ...ownRule) error {
 	var commands []string
 	number := 1
 	for i, r := range have {
-		if r.ours {
+		if r.ours() {
 			commands = append(commands, fmt.Sprintf("-D %s %s\n", chain, r.text))
 		} else if i < at {
 			number++
 		}
 	}
-	if at != nowhere {
-		commands = append(commands, fmt.Sprintf("-I %s %d %s\n", chain, number, f.ownRule(chain)))
-	}
-	if len(commands) == 0 {
-		return nil
+	for i, own := range want {
+		commands = append(commands, fmt.Sprintf("-I %s %d %s\n", chain, number+i, f.text(own)))
 	}
 	restore := exec.Command(f.program+"-restore", "-w", lockSeconds, "--noflush")
 	restore.Stdin = strings.NewReader("*filter\n" + strings.Join(commands, "") + "COMMIT\n")

@@ -3,14 +3,13 @@ package netdev
 import (
 	"bytes"
 	"fmt"
-	"slices"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
 	"github.com/google/nftables/xt"
 )
 
-// ruleMark is the comment of our rules in the engine's firewall.
+// ruleMark is the comment of our rules in iptables.
 const ruleMark = "orch"
 
 // nftFilter is a filter of iptables-nft. The iptables command, which the engine uses, must be able to read our rules.
@@ -19,23 +18,27 @@ type nftFilter struct {
 	chains map[string]*nftables.Chain
 }
 
-// findNFTFilter returns nil if no table has the engine's chain.
+// findNFTFilter returns nil if the table has no chain FORWARD.
 func findNFTFilter(s side) (*nftFilter, error) {
 	chains, err := new(nftables.Conn).ListChainsOfTableFamily(s.family)
 	if err != nil {
 		return nil, fmt.Errorf("list nftables chains: %w", err)
 	}
-	at := slices.IndexFunc(chains, func(c *nftables.Chain) bool { return c.Name == userChain })
-	if at < 0 {
-		return nil, nil
-	}
 	f := &nftFilter{side: s, chains: make(map[string]*nftables.Chain)}
 	for _, c := range chains {
-		if c.Table.Name == chains[at].Table.Name {
+		if c.Table.Name == iptablesFilter {
 			f.chains[c.Name] = c
 		}
 	}
+	if f.chains[iptablesForward] == nil {
+		return nil, nil
+	}
 	return f, nil
+}
+
+func (f *nftFilter) dropsByDefault() bool {
+	policy := f.chains[iptablesForward].Policy
+	return policy != nil && *policy == nftables.ChainPolicyDrop
 }
 
 func (f *nftFilter) rules(chain string) ([]filterRule, error) {
@@ -49,16 +52,16 @@ func (f *nftFilter) rules(chain string) ([]filterRule, error) {
 	}
 	list := make([]filterRule, len(rules))
 	for i, r := range rules {
-		list[i] = readNFTRule(r)
-		list[i].current = list[i].ours && f.isCurrent(chain, r.Exprs)
+		list[i] = f.read(r)
 	}
 	return list, nil
 }
 
 var verdictNames = map[expr.VerdictKind]string{expr.VerdictAccept: "ACCEPT", expr.VerdictDrop: "DROP", expr.VerdictReturn: "RETURN"}
 
-func readNFTRule(r *nftables.Rule) filterRule {
-	read := filterRule{handle: r.Handle, always: true, ours: bytes.Equal(r.UserData, comment(ruleMark))}
+func (f *nftFilter) read(r *nftables.Rule) filterRule {
+	read := filterRule{handle: r.Handle, always: true}
+	marked := bytes.Equal(r.UserData, comment(ruleMark))
 	for _, e := range r.Exprs {
 		switch e := e.(type) {
 		case *expr.Counter:
@@ -73,44 +76,52 @@ func readNFTRule(r *nftables.Rule) filterRule {
 		case *expr.Match: // iptables-restore turns our comment into a match
 			text, isComment := e.Info.(*xt.Comment)
 			read.always = read.always && isComment
-			read.ours = read.ours || isComment && *text == ruleMark
+			marked = marked || (isComment && *text == ruleMark)
 		default:
 			read.always = false
 		}
 	}
-	read.ours = read.ours && read.target == "ACCEPT"
+	if marked && read.target == "ACCEPT" {
+		read.own = f.identify(r.Exprs)
+	}
 	return read
 }
 
-// isCurrent compares the device and the pool, which iptables-restore encodes in its own way.
-func (f *nftFilter) isCurrent(chain string, rule []expr.Any) bool {
-	device := expr.MetaKeyIIFNAME
-	if chain == userChain {
-		device = expr.MetaKeyOIFNAME
+// identify reads a rule of ours by its device and its pool, which iptables-restore encodes in its own way.
+func (f *nftFilter) identify(rule []expr.Any) ownRule {
+	if !namesPrefix(f.pool)(rule) {
+		return outdated
 	}
-	return namesPrefix(f.pool)(rule) && slices.ContainsFunc(rule, func(e expr.Any) bool {
-		meta, ok := e.(*expr.Meta)
-		return ok && meta.Key == device
-	})
+	for _, e := range rule {
+		switch meta, ok := e.(*expr.Meta); {
+		case ok && meta.Key == expr.MetaKeyIIFNAME:
+			return acceptTasks
+		case ok && meta.Key == expr.MetaKeyOIFNAME:
+			return acceptReplies
+		}
+	}
+	return outdated
 }
 
 // place is one transaction.
-func (f *nftFilter) place(chain string, have []filterRule, at int) error {
+func (f *nftFilter) place(chain string, have []filterRule, at int, want ...ownRule) error {
 	conn, c := new(nftables.Conn), f.chains[chain]
-	match := fromTasks(f.side)
-	if chain == userChain {
-		match = toTasks(f.side)
-	}
-	rule := &nftables.Rule{Table: c.Table, Chain: c, UserData: comment(ruleMark),
-		Exprs: append(match, &expr.Counter{}, &expr.Verdict{Kind: expr.VerdictAccept})}
-	if at == len(have) {
-		conn.AddRule(rule)
-	} else if at != nowhere {
-		rule.Position = have[at].handle
-		conn.InsertRule(rule)
+	for _, own := range want {
+		match := fromTasks(f.side)
+		if own == acceptReplies {
+			match = toTasks(f.side)
+		}
+		rule := &nftables.Rule{Table: c.Table, Chain: c, UserData: comment(ruleMark),
+			Exprs: append(match, &expr.Counter{}, &expr.Verdict{Kind: expr.VerdictAccept})}
+		if at == len(have) {
+			conn.AddRule(rule)
+		} else {
+			rule.Position = have[at].handle
+			conn.InsertRule(rule)
+		}
 	}
 	for _, r := range have {
-		if !r.ours {
+		if !r.ours() {
 			continue
 		}
 		if err := conn.DelRule(&nftables.Rule{Table: c.Table, Chain: c, Handle: r.handle}); err != nil {

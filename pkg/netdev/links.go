@@ -5,7 +5,7 @@
 //	settings.go     the kernel settings that the node needs, at its start and after `sysctl --system`
 //	attach.go       give a task its eth0, one end of a veth pair; task_routes.go, the node's routes to it
 //	tables.go       our nftables rules: masquerading, and what must not pass
-//	forward.go      the engine's firewall accepts tasks' packets after the admin's rules; firewalld.go, also firewalld
+//	forward.go      iptables accepts tasks' packets after the admin's rules; firewalld.go, also firewalld
 //	repair.go       restore what other programs removed; watch.go says when to look
 //	connections.go  who uses a task's connections; pause.go, when nobody waits for a response
 //	routes.go       the node's own addresses and routes; contacts.go, the machines that it talks to
@@ -88,7 +88,7 @@ func (l *Links) Setup() error {
 		return fmt.Errorf("set nftables rules for %s: %w", l.cfg.Pool, err)
 	}
 	if _, err := l.allowForwarding(); err != nil {
-		return fmt.Errorf("allow %s in the engine's firewall: %w", l.cfg.Pool, err)
+		return fmt.Errorf("allow %s in iptables: %w", l.cfg.Pool, err)
 	}
 	l.openZone()
 	return nil
@@ -117,7 +117,7 @@ func (l *Links) Purge() error {
 		{"the unreachable routes", removeUnreachable},
 		{"the routing rules for tasks", removeTaskRules},
 		{"nftables table " + tableName, removeTables},
-		{"rules in the engine's firewall", l.removeAllowForwarding},
+		{"rules in iptables", l.removeAllowForwarding},
 	} {
 		if err := part.remove(); err != nil {
 			errs = append(errs, fmt.Errorf("delete %s: %w", part.name, err))

@@ -18,7 +18,7 @@ func (l *Links) Repair() (repaired []string, err error) {
 		repair func() (missing bool, err error)
 	}{
 		{"nftables rules", l.repairTables},
-		{"rules in the engine's firewall", l.allowForwarding},
+		{"rules in iptables", l.allowForwarding},
 		{"the tasks' devices in firewalld", func() (bool, error) { return l.openZone(), nil }},
 		{"routes to tasks", l.repairRoutes},
 		{"unreachable routes", l.addUnreachable},

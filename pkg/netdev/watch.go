@@ -20,10 +20,13 @@ const (
 	settleTime = 200 * time.Millisecond
 	// lookInterval is the longest time between two calls of look.
 	lookInterval = time.Minute
+	// legacyInterval is how often the rules of iptables-legacy are read, if the node has any.
+	legacyInterval = 2 * time.Second
 )
 
-// Watch calls look at once, and after each change of addresses, routing rules, nftables, tc filters, forwarding
-// or rp_filter in the node's namespace, and after the removal of one of our routes. It returns when ctx ends, or with look's error.
+// Watch calls look at once, and after each change of addresses, routing rules, nftables, iptables, tc filters,
+// forwarding or rp_filter in the node's namespace, and after the removal of one of our routes. It returns when ctx
+// ends, or with look's error.
 func Watch(ctx context.Context, look func() error) error {
 	changed := make(chan struct{}, 1)
 	for protocol, groups := range map[int][]uint{
@@ -41,17 +44,32 @@ func Watch(ctx context.Context, look func() error) error {
 		go notify(socket, changed, relevant)
 	}
 	for {
+		legacy := legacyRules() // before look, so that no change is missed
 		if err := look(); err != nil {
 			return err
 		}
+		awaitChange(ctx, changed, legacy)
+		if !wait.Sleep(ctx, settleTime) {
+			return nil
+		}
+	}
+}
+
+// awaitChange returns after a message on changed, or when legacyRules differs from legacy. It waits for lookInterval
+// at most.
+func awaitChange(ctx context.Context, changed <-chan struct{}, legacy string) {
+	ctx, cancel := context.WithTimeout(ctx, lookInterval)
+	defer cancel()
+	for {
 		select {
 		case <-ctx.Done():
-			return nil
+			return
 		case <-changed:
-			if !wait.Sleep(ctx, settleTime) {
-				return nil
+			return
+		case <-time.After(legacyInterval):
+			if legacyRules() != legacy {
+				return
 			}
-		case <-time.After(lookInterval):
 		}
 	}
 }

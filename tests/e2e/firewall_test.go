@@ -35,7 +35,7 @@ func testFirewalls(t *testing.T, c *cluster) {
 	if err != nil {
 		t.Fatalf("join: %v\n%s", err, out)
 	}
-	says(t, out, []string{"joined the cluster as a worker", "ufw allow 2377,7946/tcp && ufw allow 7946/udp", "ufw route allow in on orc+ from 10.128.0.0/10"})
+	says(t, out, []string{"joined the cluster as a worker", "ufw allow 2377,7946/tcp && ufw allow 7946/udp"})
 	await(t, patience, "the published port answers through "+node, func() error {
 		_, err := c.outside().whoami(c.addr(node, blogPort))
 		return err
@@ -46,8 +46,8 @@ func testFirewalls(t *testing.T, c *cluster) {
 			found[f.Check] = true
 		}
 	}
-	if !found["firewall"] || !found["forwarding"] {
-		t.Errorf("orch doctor finds of %s only %v", node, found)
+	if !found["firewall"] || found["forwarding"] { // tasks pass ufw's default policy
+		t.Errorf("orch doctor finds of %s: %v", node, found)
 	}
 	open()
 	c.run(t, manager, "node", "promote", node)
