@@ -108,11 +108,11 @@ static __always_inline int route(struct __sk_buff *skb, const struct packet *p,
 	return send_routed(skb, p, fib, bpf_fib_lookup(skb, fib, sizeof(*fib), 0), v);
 }
 
-/* To an IPv4 address of the underlay or beyond. */
+/* To an IPv4 address of the underlay or beyond: see is_local. */
 static __noinline int send_out(struct __sk_buff *skb, const struct packet *p, __be32 from,
 			       __be32 to, enum verdict v)
 {
-	struct bpf_fib_lookup fib = {.family = AF_INET, .ifindex = uplink_ifindex};
+	struct bpf_fib_lookup fib = {.family = AF_INET, .ifindex = LOOPBACK_IFINDEX};
 
 	fib.l4_protocol = IPPROTO_UDP;
 	fib.ipv4_src = from;
@@ -295,7 +295,7 @@ static __noinline int send_dsr(struct __sk_buff *skb, const struct packet *p)
 		__builtin_memcpy(fib.ipv6_dst, &p->daddr6, sizeof(p->daddr6));
 	} else {
 		fib.family = AF_INET;
-		fib.ifindex = uplink_ifindex;
+		fib.ifindex = LOOPBACK_IFINDEX;
 		fib.l4_protocol = p->proto;
 		fib.ipv4_src = p->saddr;
 		fib.ipv4_dst = p->daddr;

@@ -11,23 +11,39 @@
 /* Set by user space before load: the uplink. */
 const volatile __u32 uplink_ifindex;
 
+/* Does a device of the node have this address? Overwrites fib: the stack has no room for another. */
+static __always_inline bool has_address(void *ctx, struct bpf_fib_lookup *fib, __be32 addr)
+{
+	*fib = (struct bpf_fib_lookup){.family = AF_INET, .ifindex = LOOPBACK_IFINDEX};
+	fib->ipv4_dst = addr;
+	return bpf_fib_lookup(ctx, fib, sizeof(*fib), 0) == BPF_FIB_LKUP_RET_NOT_FWDED;
+}
+
 /* Looks up the route. Returns 0 if the next hop is known and in hops; the device's ifindex
  * if the kernel must send the packet, to resolve or probe the neighbour; a negative number if
  * there is no route.
+ *
+ * A VPN that stops deletes its device, or its address and routes. The default route must not take
+ * the overlay's packets then, in clear. So the lookup names the uplink, and a route by another
+ * device counts only while the node has its address.
  */
 static __noinline int ask_hop(void *ctx, __be32 from, __be32 to, bool at_tc)
 {
-	struct bpf_fib_lookup fib = {.family = AF_INET, .ifindex = uplink_ifindex};
+	struct bpf_fib_lookup fib;
+	bool addressed = has_address(ctx, &fib, from);
 	struct hop hop = {.asked = now_ticks()};
 	bool by_kernel;
 	long rc;
 
+	fib = (struct bpf_fib_lookup){.family = AF_INET, .ifindex = uplink_ifindex};
 	fib.l4_protocol = IPPROTO_UDP;
 	fib.ipv4_src = from;
 	fib.ipv4_dst = to;
 	rc = bpf_fib_lookup(ctx, &fib, sizeof(fib), 0);
 	if (rc == BPF_FIB_LKUP_RET_FWD_DISABLED)
 		return uplink_ifindex;
+	if (fib.ifindex != uplink_ifindex && !addressed)
+		return -1;
 	if (rc == BPF_FIB_LKUP_RET_NO_NEIGH)
 		return fib.ifindex;
 	/* The length of this packet, which is also in the result, does not matter here. */

@@ -251,10 +251,14 @@ func (f *fabric) index(s *space, dev string) int {
 	return index
 }
 
+func (n *node) config() dataplane.Config {
+	return dataplane.Config{PinDir: n.pins, Uplink: "eth0", Mode: n.mode, Port: n.port, MaxFlows: 16384, MaxSessions: 16384}
+}
+
 func (n *node) open() {
 	n.t.Helper()
 	n.must(func() (err error) {
-		n.dp, err = dataplane.Open(dataplane.Config{PinDir: n.pins, Uplink: "eth0", Mode: n.mode, Port: n.port, MaxFlows: 16384, MaxSessions: 16384})
+		n.dp, err = dataplane.Open(n.config())
 		return err
 	})
 	n.checkCompiled()

@@ -8,13 +8,13 @@ import (
 	"strings"
 )
 
-// neededSettings returns the kernel settings that must be 1, by their paths below /proc/sys. Forwarding on the uplink
-// lets the programs look up routes. For IPv6 they look up routes from the loopback device instead, because a
-// forwarding uplink would ignore router advertisements. The other settings let the node's own processes receive
-// replies from the node's addresses on the loopback device.
+// neededSettings returns the kernel settings that must be 1, by their paths below /proc/sys. Forwarding on a device
+// lets the programs look up routes from it: from the uplink to other nodes, and from the loopback device to clients.
+// The other settings let the node's own processes receive replies from the node's addresses on the loopback device.
 func neededSettings(uplink string) []string {
 	return []string{
-		"net/ipv4/conf/" + uplink + "/forwarding", "net/ipv4/conf/lo/route_localnet", "net/ipv4/conf/lo/accept_local", "net/ipv6/conf/lo/forwarding",
+		"net/ipv4/conf/" + uplink + "/forwarding", "net/ipv4/conf/lo/forwarding", "net/ipv6/conf/lo/forwarding",
+		"net/ipv4/conf/lo/route_localnet", "net/ipv4/conf/lo/accept_local",
 	}
 }
 

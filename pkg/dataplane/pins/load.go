@@ -35,6 +35,11 @@ func (s *Set) openMaps() error {
 	return nil
 }
 
+// Load opens a pinned map without the programs. The error is os.ErrNotExist if no map of that layout is pinned in dir.
+func Load(dir string, m *ebpf.MapSpec) (*ebpf.Map, error) {
+	return ebpf.LoadPinnedMap((&Set{dir: dir}).pinPath(m), nil)
+}
+
 // removeOldMaps removes the pins of maps with another layout.
 func (s *Set) removeOldMaps() error {
 	current := make(map[string]bool)
