@@ -32,7 +32,7 @@ for built in dist/*-*/; do
 			PROGRAM=${built}orch $NFPM package --config dist/nfpm.yaml --packager "$format" --target dist/
 		done
 		cp -r dist/share packaging/install.sh packaging/uninstall.sh packaging/orch.service packaging/orch.default packaging/needrestart.conf \
-			packaging/networkd.network packaging/networkmanager.conf "dist/$name/"
+			packaging/networkd.network packaging/networkmanager.conf packaging/orch-vpn.target packaging/vpn.conf "dist/$name/"
 		;;
 	darwin-*) cp -r dist/share "dist/$name/" ;;
 	windows-*)

@@ -31,7 +31,12 @@ if [ "$(cat /proc/1/comm)" != systemd ]; then
 	echo "install: /usr/local/bin/orch is there; no systemd here, start \`orch daemon\` your own way"
 	exit 0
 fi
-sed -e 's,/usr/bin/orch,/usr/local/bin/orch,' -e 's,/usr/share/doc,/usr/local/share/doc,' "$here/orch.service" >/etc/systemd/system/orch.service
+for unit in orch.service orch-vpn.target; do
+	sed -e 's,/usr/bin/orch,/usr/local/bin/orch,' -e 's,/usr/share/doc,/usr/local/share/doc,' "$here/$unit" >"/etc/systemd/system/$unit"
+done
+for vpn in wg-quick openvpn openvpn-client openvpn-server nebula netbird tinc; do
+	install -D -m 0644 "$here/vpn.conf" "/etc/systemd/system/$vpn@.service.d/orch.conf"
+done
 systemctl daemon-reload
 nmcli general reload conf 2>/dev/null || true # see postinstall.sh
 systemctl enable orch.service

@@ -20,6 +20,15 @@ contents:
   - {src: packaging/orch.service, dst: /usr/lib/systemd/system/orch.service}
   - {src: packaging/networkd.network, dst: /usr/lib/systemd/network/00-orch.network}
   - {src: packaging/networkmanager.conf, dst: /usr/lib/NetworkManager/conf.d/orch.conf}
+  - {src: packaging/orch-vpn.target, dst: /usr/lib/systemd/system/orch-vpn.target}
+  # install.sh has the same VPNs.
+  - {src: packaging/vpn.conf, dst: /usr/lib/systemd/system/wg-quick@.service.d/orch.conf}
+  - {src: packaging/vpn.conf, dst: /usr/lib/systemd/system/openvpn@.service.d/orch.conf}
+  - {src: packaging/vpn.conf, dst: /usr/lib/systemd/system/openvpn-client@.service.d/orch.conf}
+  - {src: packaging/vpn.conf, dst: /usr/lib/systemd/system/openvpn-server@.service.d/orch.conf}
+  - {src: packaging/vpn.conf, dst: /usr/lib/systemd/system/nebula@.service.d/orch.conf}
+  - {src: packaging/vpn.conf, dst: /usr/lib/systemd/system/netbird@.service.d/orch.conf}
+  - {src: packaging/vpn.conf, dst: /usr/lib/systemd/system/tinc@.service.d/orch.conf}
   - {src: packaging/orch.default, dst: /etc/default/orch, type: config|noreplace}
   - {src: packaging/needrestart.conf, dst: /etc/needrestart/conf.d/orch.conf, type: config|noreplace, packager: deb}
   - {src: dist/share/man/man1/*.gz, dst: /usr/share/man/man1/}
@@ -50,6 +59,13 @@ contents:
   - {src: packaging/prometheus/*.yml, dst: /usr/share/doc/orch/packaging/prometheus/}
   - {src: packaging/grafana/orch.json, dst: /usr/share/doc/orch/packaging/grafana/orch.json}
   # rpm removes only the directories that a package lists.
+  - {dst: /usr/lib/systemd/system/wg-quick@.service.d, type: dir, packager: rpm}
+  - {dst: /usr/lib/systemd/system/openvpn@.service.d, type: dir, packager: rpm}
+  - {dst: /usr/lib/systemd/system/openvpn-client@.service.d, type: dir, packager: rpm}
+  - {dst: /usr/lib/systemd/system/openvpn-server@.service.d, type: dir, packager: rpm}
+  - {dst: /usr/lib/systemd/system/nebula@.service.d, type: dir, packager: rpm}
+  - {dst: /usr/lib/systemd/system/netbird@.service.d, type: dir, packager: rpm}
+  - {dst: /usr/lib/systemd/system/tinc@.service.d, type: dir, packager: rpm}
   - {dst: /usr/share/doc/orch, type: dir, packager: rpm}
   - {dst: /usr/share/doc/orch/docs, type: dir, packager: rpm}
   - {dst: /usr/share/doc/orch/docs/guides, type: dir, packager: rpm}

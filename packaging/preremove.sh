@@ -7,4 +7,5 @@ remove | 0) ;;
 *) exit 0 ;; # an upgrade, after which the daemon is restarted
 esac
 [ ! -d /run/systemd/system ] || systemctl disable --now orch.service
+[ ! -d /run/systemd/system ] || systemctl stop orch-vpn.target
 rm -f /run/orch/docker.sock /run/orch/docker.sock.holder # ends the process that holds the socket

@@ -5,7 +5,14 @@ set -eu
 
 if [ -e /etc/systemd/system/orch.service ]; then
 	[ ! -d /run/systemd/system ] || systemctl disable --now orch.service
-	rm -f /etc/systemd/system/orch.service
+	[ ! -d /run/systemd/system ] || systemctl stop orch-vpn.target || true # an older version has none
+	rm -f /etc/systemd/system/orch.service /etc/systemd/system/orch-vpn.target
+	for file in /etc/systemd/system/*@.service.d/orch.conf; do
+		if grep -qs 'See orch-vpn.target' "$file"; then
+			rm "$file"
+			rmdir --ignore-fail-on-non-empty "${file%/*}"
+		fi
+	done
 	[ ! -d /run/systemd/system ] || systemctl daemon-reload
 fi
 rm -f /run/orch/docker.sock /run/orch/docker.sock.holder # ends the process that holds the socket

@@ -138,7 +138,7 @@ func TestBuildInClone(t *testing.T) {
 		t.Fatal(err)
 	}
 	modes, _ = unpack(t, unzipped)
-	for _, name := range []string{"orch", "install.sh", "share.sh", "orch.service", "orch.default", "needrestart.conf", "networkd.network", "networkmanager.conf", "grafana/orch.json"} {
+	for _, name := range []string{"orch", "install.sh", "share.sh", "orch.service", "orch.default", "needrestart.conf", "networkd.network", "networkmanager.conf", "orch-vpn.target", "vpn.conf", "grafana/orch.json"} {
 		if modes["orch/"+name] != 0o644 {
 			t.Errorf("%s has the mode %o in the archive", name, modes["orch/"+name])
 		}
