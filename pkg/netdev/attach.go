@@ -137,16 +137,26 @@ func (l *Links) joined(host netlink.Link, inside *netlink.Handle, ns *os.File, t
 // address, and sends no packets about it.
 const addrGenNone = 1
 
+// uplinkMTU returns the last known MTU while the uplink is missing, so that a task can restart while a VPN is stopped.
+func (l *Links) uplinkMTU() (int, error) {
+	uplink, err := netlink.LinkByName(l.cfg.Uplink)
+	if err == nil {
+		l.lastMTU.Store(int64(uplink.Attrs().MTU))
+	} else if !isNotFound(err) || l.lastMTU.Load() == 0 {
+		return 0, fmt.Errorf("look up uplink %s: %w", l.cfg.Uplink, err)
+	}
+	return int(l.lastMTU.Load()), nil
+}
+
 // create makes the pair, with one end in the task's namespace.
 func (l *Links) create(ns *os.File, task api.TaskID, addr netip.Addr) (netlink.Link, error) {
-	uplink, err := netlink.LinkByName(l.cfg.Uplink)
+	mtu, err := l.uplinkMTU()
 	if err != nil {
-		return nil, fmt.Errorf("look up uplink %s: %w", l.cfg.Uplink, err)
+		return nil, err
 	}
-	mtu := uplink.Attrs().MTU - api.OverlayOverhead
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = DeviceName(task)
-	attrs.MTU = mtu
+	attrs.MTU = mtu - api.OverlayOverhead
 	attrs.HardwareAddr = hardwareAddr(Gateway)
 	pair := netlink.NewVeth(attrs)
 	pair.PeerName = taskDevice

@@ -23,6 +23,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -52,7 +53,8 @@ type Config struct {
 // kernel, except the members and routes that Repair restores. Methods may be called concurrently for
 // different tasks.
 type Links struct {
-	cfg Config
+	cfg     Config
+	lastMTU atomic.Int64 // see uplinkMTU
 
 	mu      sync.Mutex   // guards members, and the nftables table during repairs
 	members []netip.Addr // last argument of GuardMembers; nil before
@@ -72,6 +74,7 @@ func New(cfg Config) *Links {
 
 // Setup prepares the node for tasks. It is idempotent, and changes nothing that is already right.
 func (l *Links) Setup() error {
+	_, _ = l.uplinkMTU() // remembers it; Attach reports a missing uplink
 	if err := removeAddressOf06(); err != nil {
 		return fmt.Errorf("remove address %s: %w", nameServerOf06, err)
 	}

@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -29,6 +30,7 @@ type gossip struct {
 	members     *membership.Members
 	view        func() *api.Snapshot // nil before the first contact with a manager
 	rekeyed     func()               // called when the node uses other keys
+	cutOff      atomic.Bool          // see setCutOff
 
 	mu            sync.Mutex
 	died, halting taskHints
@@ -47,7 +49,23 @@ func (g *gossip) Suspects() map[api.NodeID]bool {
 	for _, id := range g.members.Emptied() {
 		suspects[id] = true
 	}
+	if view := g.view(); view != nil && g.cutOff.Load() {
+		self := g.id.Get().Node
+		for id := range view.Nodes {
+			if id != self {
+				suspects[id] = true
+			}
+		}
+	}
 	return suspects
+}
+
+// setCutOff makes all other nodes suspects, or ends that. Probes would take seconds for each node, because a node
+// that gets no answers slows them down.
+func (g *gossip) setCutOff(cutOff bool) {
+	if g.cutOff.Swap(cutOff) != cutOff {
+		g.Wake()
+	}
 }
 
 // dead returns the nodes that are believed dead.

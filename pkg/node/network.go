@@ -82,10 +82,16 @@ func (b *base) openLinks(self identity.Self, uplink string) (*netdev.Links, erro
 }
 
 func (b *base) openPlane(self identity.Self, uplink *net.Interface, calls dataplane.CallKeeper) (*dataplane.Dataplane, error) {
-	return dataplane.Open(dataplane.Config{
-		PinDir: b.PinDir, NamesFile: b.frontendsFile(), Uplink: uplink.Name, Mode: dataplane.Mode(b.Datapath), Port: self.VXLANPort,
-		MaxFlows: b.MaxFlows, MaxSessions: b.MaxFlows, UDPIdle: b.UDPIdle, Calls: calls, Sysctl: b.sysctls.Set,
-	})
+	cfg := b.planeConfig(self)
+	cfg.Uplink, cfg.Calls = uplink.Name, calls
+	return dataplane.Open(cfg)
+}
+
+func (b *base) planeConfig(self identity.Self) dataplane.Config {
+	return dataplane.Config{
+		PinDir: b.PinDir, NamesFile: b.frontendsFile(), Mode: dataplane.Mode(b.Datapath), Port: self.VXLANPort,
+		MaxFlows: b.MaxFlows, MaxSessions: b.MaxFlows, UDPIdle: b.UDPIdle, Sysctl: b.sysctls.Set,
+	}
 }
 
 // TryPrograms fails if this machine's kernel does not load the eBPF programs. It changes nothing.

@@ -13,6 +13,7 @@
 //     that keeps that socket open and answers names.
 //   - pool.go, ports.go and free_ports.go choose and check the address pool and the ports. firewall.go tests the node's own firewall.
 //   - own_address.go and copy.go keep a machine inactive that lacks its address, or is a copy of another.
+//     cut_off.go serves the clients of its own tasks meanwhile.
 //   - old_managers.go keeps a node out of a cluster that is too old for it.
 //   - former.go ends what is left of a node whose machine has lost its identity.
 //   - expired.go and the package expiry replace certificates that have expired.

@@ -172,6 +172,11 @@ func (n *node) enroll(id identity.Identity, join func(*member) error) error {
 // waits for the node's address first, and for the end of managers that are too old.
 func (n *node) rejoin(ctx context.Context) error {
 	self := n.id.Get().Self
+	if !hasAddr(self.Addr) {
+		if err := n.serveAlone(self); err != nil {
+			n.log.Error("clients may get tasks on other nodes, which this node cannot reach without its address", "err", err)
+		}
+	}
 	addr, err := n.findAddr(ctx)
 	if err != nil || !addr.IsValid() {
 		return err

@@ -72,18 +72,7 @@ func TestAnotherEntrance(t *testing.T) {
 	c := newCluster(t, lab.Options{Nodes: 2, Managers: 1})
 	c.deploy(t, probes, "v1")
 	c.settle(t)
-	beside := fmt.Sprintf("orch-e2e-beside-%d", os.Getpid())
-	if out, err := exec.Command("ip", "netns", "add", beside).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	t.Cleanup(func() {
-		if out, err := exec.Command("ip", "netns", "del", beside).CombinedOutput(); err != nil {
-			t.Errorf("%v: %s", err, out)
-		}
-	})
-	ipIn(t, c.NamespaceName(node), fmt.Sprintf("link add side0 type veth peer name eth0 netns %s\naddr add %s/24 dev side0\nlink set side0 up\n", beside, at))
-	ipIn(t, beside, fmt.Sprintf("addr add %s/24 dev eth0\nlink set eth0 up\n", client))
-	from := vantage{netns: filepath.Join("/run/netns", beside)}
+	from := c.beside(t, node, at, client)
 	answering := make(map[string]bool)
 	await(t, patience, "all replicas answer", func() error {
 		id, err := from.whoami(fmt.Sprintf("%s:%d", at, probePort))
@@ -99,4 +88,21 @@ func TestAnotherEntrance(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// beside gives a node a further card with the address at, and returns a client behind it.
+func (c *cluster) beside(t *testing.T, node, at, client string) vantage {
+	t.Helper()
+	beside := c.NamespaceName(node) + "-beside"
+	if out, err := exec.Command("ip", "netns", "add", beside).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	t.Cleanup(func() {
+		if out, err := exec.Command("ip", "netns", "del", beside).CombinedOutput(); err != nil {
+			t.Errorf("%v: %s", err, out)
+		}
+	})
+	ipIn(t, c.NamespaceName(node), fmt.Sprintf("link add side0 type veth peer name eth0 netns %s\naddr add %s/24 dev side0\nlink set side0 up\n", beside, at))
+	ipIn(t, beside, fmt.Sprintf("addr add %s/24 dev eth0\nlink set eth0 up\n", client))
+	return vantage{netns: filepath.Join("/run/netns", beside)}
 }
