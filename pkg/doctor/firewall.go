@@ -57,7 +57,10 @@ func Firewall(blocked []api.Blocked) []Finding {
 }
 
 // intended reports whether a rule of DOCKER-USER names the tasks' devices, and so does what it was written for.
-func intended(b api.Blocked) bool { return b.Number > 0 && strings.Contains(b.Rule, `iifname "orc*"`) }
+func intended(b api.Blocked) bool {
+	namesTasks := strings.Contains(b.Rule, `iifname "orc*"`) || strings.Contains(b.Rule, "-i orc+")
+	return b.Number > 0 && namesTasks
+}
 
 // adminsRule reports a rule of DOCKER-USER that keeps tasks from the internet. The advice leaves the earlier rules in force.
 func adminsRule(b api.Blocked) Finding {

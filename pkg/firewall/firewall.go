@@ -6,6 +6,7 @@
 //	inject.go    injects a packet on a device, as if another machine had sent it
 //	trace.go     nftables rules that trace this packet and then drop it
 //	owner.go     which program manages a rule; how to read the rule
+//	legacy.go    finds a rule of iptables-legacy by its counter
 //	read.go      reads all rules for the package ruleset, which interprets them
 //
 // No program receives a test packet, and no test packet leaves the node. The same is true for the
@@ -73,6 +74,7 @@ func test(ctx context.Context, source *source, t *tracer, p Packet) (*api.Firewa
 	if !p.From.Is4() || !p.To.Addr().Is4() {
 		return nil, errors.New("only IPv4 can be tested")
 	}
+	var readings []legacyDrops // after each packet that has vanished without a report
 	for range tries {
 		if err := ctx.Err(); err != nil {
 			return nil, err
@@ -87,6 +89,7 @@ func test(ctx context.Context, source *source, t *tracer, p Packet) (*api.Firewa
 		end, err := t.end()
 		switch {
 		case errors.Is(err, errSilent):
+			readings = append(readings, readLegacyDrops())
 			continue
 		case err != nil:
 			return nil, err
@@ -95,5 +98,5 @@ func test(ctx context.Context, source *source, t *tracer, p Packet) (*api.Firewa
 		}
 		return describe(end), nil
 	}
-	return describeSilent(p.Device == ""), nil
+	return describeSilent(p.Device == "", countedEach(readings)), nil
 }

@@ -17,6 +17,9 @@ import (
 // iptablesTables are the tables of iptables. Its base chains have names in capitals.
 var iptablesTables = []string{"filter", "mangle", "nat", "raw", "security"}
 
+// userChain is the Docker Engine's chain for the admin's rules.
+const userChain = "DOCKER-USER"
+
 // describe returns the rule that dropped a packet, and the firewall that manages the rule.
 func describe(e event) *api.FirewallRule {
 	family := map[nftables.TableFamily]string{nftables.TableFamilyIPv4: "ip", nftables.TableFamilyINet: "inet"}[e.family]
@@ -24,7 +27,7 @@ func describe(e event) *api.FirewallRule {
 	if e.rule != 0 {
 		r.Rule = ruleText(r, e.rule)
 	}
-	if e.chain == "DOCKER-USER" && family == "ip" {
+	if e.chain == userChain && family == "ip" {
 		r.Number = ruleNumber(e)
 	}
 	switch {
@@ -70,15 +73,15 @@ func ruleText(r *api.FirewallRule, handle uint64) string {
 
 // describeSilent describes a drop that the kernel did not report. The rule is probably one of
 // iptables-legacy, which is not part of nftables. If there is no such rule, no firewall dropped the
-// packet, and the result is nil.
-func describeSilent(forwarded bool) *api.FirewallRule {
+// packet, and the result is nil. counted is the rule, if its counter has shown it.
+func describeSilent(forwarded bool, counted *api.FirewallRule) *api.FirewallRule {
 	forwards, _ := os.ReadFile("/proc/sys/net/ipv4/ip_forward")
 	if forwarded && strings.TrimSpace(string(forwards)) == "0" {
 		return nil
 	}
 	tables, err := os.ReadFile("/proc/thread-self/net/ip_tables_names")
 	if err != nil || !slices.Contains(strings.Fields(string(tables)), "filter") {
-		return nil
+		return counted
 	}
 	r := &api.FirewallRule{Firewall: api.IPTablesLegacy, Family: "ip", Table: "filter", Chain: "INPUT"}
 	if forwarded {
@@ -86,7 +89,10 @@ func describeSilent(forwarded bool) *api.FirewallRule {
 	}
 	rules, err := exec.Command("iptables-legacy", "-S").Output()
 	if err == nil && !bytes.Contains(rules, []byte("DROP")) && !bytes.Contains(rules, []byte("REJECT")) {
-		return nil
+		return counted
+	}
+	if counted != nil {
+		r = counted
 	}
 	if bytes.Contains(rules, []byte("-N ufw-user-input")) {
 		r.Firewall = api.UFW
