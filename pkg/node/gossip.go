@@ -27,6 +27,7 @@ const (
 type gossip struct {
 	base
 	wait.Signal // wakes the agent
+	self        api.NodeID
 	members     *membership.Members
 	view        func() *api.Snapshot // nil before the first contact with a manager
 	rekeyed     func()               // called when the node uses other keys
@@ -39,8 +40,8 @@ type gossip struct {
 // taskHints has the time at which the last hint about each task arrived.
 type taskHints map[api.TaskID]time.Time
 
-func newGossip(b base, members *membership.Members, view func() *api.Snapshot, rekeyed func()) *gossip {
-	return &gossip{base: b, members: members, view: view, rekeyed: rekeyed, died: taskHints{}, halting: taskHints{}}
+func newGossip(b base, self api.NodeID, members *membership.Members, view func() *api.Snapshot, rekeyed func()) *gossip {
+	return &gossip{base: b, self: self, members: members, view: view, rekeyed: rekeyed, died: taskHints{}, halting: taskHints{}}
 }
 
 // Suspects implements agent.Gossip.
@@ -50,12 +51,10 @@ func (g *gossip) Suspects() map[api.NodeID]bool {
 		suspects[id] = true
 	}
 	if view := g.view(); view != nil && g.cutOff.Load() {
-		self := g.id.Get().Node
 		for id := range view.Nodes {
-			if id != self {
-				suspects[id] = true
-			}
+			suspects[id] = true
 		}
+		delete(suspects, g.self)
 	}
 	return suspects
 }

@@ -35,7 +35,7 @@ func TestSuspectsNodeThatWasLostBeforeTheStart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := newGossip(base{}, members, func() *api.Snapshot { return view }, nil)
+	g := newGossip(base{}, "self", members, func() *api.Snapshot { return view }, nil)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	ended := make(chan error, 1)
 	go func() { ended <- members.Run(ctx, peers) }()
@@ -52,6 +52,26 @@ func TestSuspectsNodeThatWasLostBeforeTheStart(t *testing.T) {
 	cancel()
 	if err := <-ended; err != nil {
 		t.Error(err)
+	}
+}
+
+// A node without its address needs no probes to avoid the tasks of other nodes.
+func TestCutOffNodeSuspectsAllOthers(t *testing.T) {
+	members, err := membership.New(membership.Config{
+		ID: "self", BindAddr: "127.0.0.1", Keys: [][]byte{bytes.Repeat([]byte{7}, 32)}, Log: slog.New(slog.DiscardHandler),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	view := &api.Snapshot{Nodes: map[api.NodeID]*api.Node{"self": {ID: "self"}, "other": {ID: "other"}}}
+	g := newGossip(base{}, "self", members, func() *api.Snapshot { return view }, nil)
+	g.setCutOff(true)
+	if diff := cmp.Diff(map[api.NodeID]bool{"other": true}, g.Suspects()); diff != "" {
+		t.Errorf("suspects (-want +got):\n%s", diff)
+	}
+	g.setCutOff(false)
+	if suspects := g.Suspects(); len(suspects) > 0 {
+		t.Errorf("suspects after the return: %v", suspects)
 	}
 }
 
@@ -79,7 +99,7 @@ func TestRepeatedHintIsRenewedOnOtherNodes(t *testing.T) {
 		t.Fatal("the nodes have not met")
 	}
 
-	g := newGossip(base{}, own, nil, nil)
+	g := newGossip(base{}, "self", own, nil, nil)
 	for i := range 3 {
 		g.Broadcast(task)
 		select {
@@ -91,7 +111,7 @@ func TestRepeatedHintIsRenewedOnOtherNodes(t *testing.T) {
 	}
 
 	const halts = "bbbbbbbbbbbbbbbbbbbbbbbbb"
-	hearer := newGossip(base{}, other, nil, nil)
+	hearer := newGossip(base{}, "self", other, nil, nil)
 	running.Go(func() { _ = hearer.run(ctx) }) // returns no error
 	g.AnnounceHalt(halts)
 	if !wait.Until(ctx, hearer.Changed, func() bool { return hearer.Halting()[halts] }) || hearer.Died()[halts] {
@@ -101,7 +121,7 @@ func TestRepeatedHintIsRenewedOnOtherNodes(t *testing.T) {
 
 // Each wake-up makes the agent plan the whole network. A stopped engine's node renews all its hints every few seconds.
 func TestRenewedHintWakesNoAgent(t *testing.T) {
-	g := newGossip(base{}, nil, nil, nil)
+	g := newGossip(base{}, "self", nil, nil, nil)
 	g.note(g.died, "task")
 	changed := g.Changed()
 	g.note(g.died, "task")

@@ -241,7 +241,7 @@ func (m *member) openGossip() error {
 	if err != nil {
 		return err
 	}
-	m.gossip = newGossip(m.base, members, m.view, func() { m.agent.Changed() })
+	m.gossip = newGossip(m.base, m.self.Node, members, m.view, func() { m.agent.Changed() })
 	m.managers.UseGossip(members.Managers)
 	return nil
 }
