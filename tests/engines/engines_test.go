@@ -189,3 +189,15 @@ func TestNewestSwarm(t *testing.T) {
 		})
 	}
 }
+
+// A node works beside the rules of the newest engine's nftables backend.
+func TestNFTablesBackend(t *testing.T) {
+	if os.Getenv(everyEngine) == "" {
+		t.Skip("run make test-engines")
+	}
+	const test = "TestEngineWithNFTables"
+	out := command(t, build(t, newest), append(newest, "--", "go", "test", "-count=1", "-v", "-timeout", "30m", "../e2e", "-run", "^"+test+"$")...)
+	if !strings.Contains(out, "--- PASS: "+test+" ") {
+		t.Errorf("want a pass:\n%s", out)
+	}
+}

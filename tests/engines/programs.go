@@ -11,13 +11,14 @@ import (
 )
 
 // packages are the engine's, and what it calls on some hosts.
-var packages = []string{"docker.io", "iptables", "apparmor", "procps", "base-files", "ca-certificates"}
+var packages = []string{"docker.io", "iptables", "nftables", "apparmor", "procps", "base-files", "ca-certificates"}
 
 // fetchRoot returns a directory with a release's engine and everything that it needs.
 func fetchRoot(ctx context.Context, opt options) (string, error) {
 	a := debian.Archive{Suite: opt.suite, Dir: filepath.Join(opt.cache, opt.suite)}
 	return a.Root(), locked(a.Dir, func() error {
-		if _, err := os.Stat(filepath.Join(a.Root(), "usr/sbin/dockerd")); err == nil && !opt.refresh {
+		// An older cache has the engine without nft.
+		if _, err := os.Stat(filepath.Join(a.Root(), "usr/sbin/nft")); err == nil && !opt.refresh {
 			return nil
 		}
 		fmt.Fprintf(os.Stderr, "downloading the Docker Engine of Debian %s\n", opt.suite)
