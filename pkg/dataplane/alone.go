@@ -17,21 +17,21 @@ import (
 // PreferLocal changes the pinned plan of a node that cannot reach the others. A frontend with a ready backend on this
 // node then gives new flows only to such backends. The next Apply undoes that.
 //
-// It is for a daemon that cannot call Open, because the uplink is missing. found is false if no plan in this version's
-// layout is pinned, as after a boot.
-func PreferLocal(cfg Config) (found bool, err error) {
+// It is for a daemon that cannot call Open, because the uplink is missing. It does nothing if no plan in this
+// version's layout is pinned, as after a boot.
+func PreferLocal(cfg Config) (err error) {
 	cfg = cfg.withDefaults()
 	d := &Dataplane{cfg: cfg, maps: make(map[string]*ebpf.Map)}
 	if d.spec, err = prepareSpec(cfg, 0); err != nil {
-		return false, err
+		return err
 	}
 	for _, name := range []string{bpf.OrchMapNodeConfig, bpf.OrchMapEndpoints, bpf.OrchMapBackends, bpf.OrchMapTables} {
 		m, err := pins.Load(cfg.PinDir, d.spec.Maps[name])
 		if errors.Is(err, os.ErrNotExist) {
-			return false, nil
+			return nil
 		}
 		if err != nil {
-			return false, fmt.Errorf("open map %s: %w", name, err)
+			return fmt.Errorf("open map %s: %w", name, err)
 		}
 		defer m.Close()
 		d.maps[name] = m
@@ -42,13 +42,13 @@ func PreferLocal(cfg Config) (found bool, err error) {
 	have.endpoints, errs[1] = entries[uint32, bpf.OrchEndpoint](d.maps[bpf.OrchMapEndpoints])
 	have.backends, errs[2] = entries[uint32, bpf.OrchBackend](d.maps[bpf.OrchMapBackends])
 	if err := errors.Join(errs[:]...); err != nil {
-		return true, fmt.Errorf("read state: %w", err)
+		return fmt.Errorf("read state: %w", err)
 	}
 	backends, tables := have.preferringLocal()
 	if err := d.writeTables(d.maps[bpf.OrchMapTables], nil, tables); err != nil {
-		return true, err
+		return err
 	}
-	return true, put(d.maps[bpf.OrchMapBackends], have.backends, backends)
+	return put(d.maps[bpf.OrchMapBackends], have.backends, backends)
 }
 
 // preferringLocal returns all backends, and the tables of the frontends that have a ready backend on this node. The

@@ -1,7 +1,6 @@
 package dataplane_test
 
 import (
-	"errors"
 	"fmt"
 	"net/netip"
 	"testing"
@@ -37,13 +36,7 @@ func TestUplinkGoes(t *testing.T) {
 
 	n.apply(c.plan(n, c.backends(1, 2, 3)...))
 	n.must(n.dp.Close)
-	n.must(func() error {
-		found, err := dataplane.PreferLocal(n.config())
-		if !found {
-			return errors.Join(err, errors.New("no plan was found"))
-		}
-		return err
-	})
+	n.must(func() error { return dataplane.PreferLocal(n.config()) })
 	isServed("with tasks on other nodes, and a daemon that waits")
 
 	c.plug(&space{fabric: c.fabric, name: c.prefix + "-sw"}, n.space, n.addr)

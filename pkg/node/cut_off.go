@@ -13,22 +13,10 @@ func (n *nodeNetwork) isCutOff() bool {
 	return err != nil || uplink.Index != n.uplink.Index
 }
 
-// serveAlone keeps the previous daemon's tasks in service while this daemon waits for the node's address. New clients
-// get the tasks on this node. These need their routes, which the kernel has deleted with the address.
-func (n *node) serveAlone(self identity.Self) error {
-	n.changing.Lock()
-	defer n.changing.Unlock()
-	if n.current() != (joining{}) {
-		return nil // the node has left the cluster
+// serveAlone gives new clients to the tasks on this node, while this daemon waits for the node's address. The previous
+// daemon's plan is still in the kernel.
+func (b *base) serveAlone(self identity.Self) {
+	if err := dataplane.PreferLocal(b.planeConfig(self)); err != nil {
+		b.log.Error("clients may get tasks on other nodes, which this node cannot reach without its address", "err", err)
 	}
-	found, err := dataplane.PreferLocal(n.planeConfig(self))
-	if !found || err != nil {
-		return err
-	}
-	links, err := n.openLinks(self, "")
-	if err != nil {
-		return err
-	}
-	_, err = links.Repair()
-	return err
 }

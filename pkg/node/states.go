@@ -173,9 +173,7 @@ func (n *node) enroll(id identity.Identity, join func(*member) error) error {
 func (n *node) rejoin(ctx context.Context) error {
 	self := n.id.Get().Self
 	if !hasAddr(self.Addr) {
-		if err := n.serveAlone(self); err != nil {
-			n.log.Error("clients may get tasks on other nodes, which this node cannot reach without its address", "err", err)
-		}
+		n.serveAlone(self)
 	}
 	addr, err := n.findAddr(ctx)
 	if err != nil || !addr.IsValid() {
