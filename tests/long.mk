@@ -104,7 +104,10 @@ test-tools: go ## Ansible, OpenTofu and the other tools of Swarm, against orch a
 	packaging/deps.sh tools
 	ORCH_TOOLS=1 $(LONG_TEST) ./tests/e2e -run '^TestTool' -count=1 -parallel 1 -timeout 60m -v
 	ORCH_TOOLS=1 $(LONG_TEST) ./tests/firewalls -count=1 -timeout 20m -v
-	ORCH_TOOLS=1 $(GO) run ./tests/engines -suite forky -- env $(LONG_TEST) ./tests/firewalls -skip Firewalld -count=1 -timeout 20m -v
+	ORCH_TOOLS=1 $(GO) run ./tests/engines -suite forky -- env $(LONG_TEST) ./tests/firewalls -skip 'Firewalld|AnyBackend' -count=1 -timeout 20m -v
+# The engine's nft and firewalld come from one release: Debian 12's firewalld crashes on the sets of a later nft.
+	$(GO) run ./tests/engines -suite bookworm -moby newest -config '{"firewall-backend": "nftables", "ip-forward": false}' -- \
+		env ORCH_TOOLS=1 $(LONG_TEST) ./tests/firewalls -run AnyBackend -count=1 -timeout 20m -v
 
 test-windows: deps ## the command line for Windows, under Wine, against a lab (root)
 	ORCH_WINDOWS=1 $(LONG_TEST) ./tests/e2e -run '^TestWindows$$' -count=1 -timeout 40m -v

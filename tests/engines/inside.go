@@ -253,6 +253,9 @@ func execEngine(dir string) error {
 		return err
 	}
 	env := []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "TMPDIR=" + filepath.Join(dir, "data")}
+	if bus := os.Getenv("DBUS_SYSTEM_BUS_ADDRESS"); bus != "" { // of a test's firewalld
+		env = append(env, "DBUS_SYSTEM_BUS_ADDRESS="+bus)
+	}
 	return unix.Exec("/usr/sbin/dockerd", slices.Concat([]string{"dockerd"}, os.Args[3:],
 		[]string{"--config-file", settingsFile(dir), "--cgroup-parent", "/" + cgroupOf(dir)}), env)
 }

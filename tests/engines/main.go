@@ -83,7 +83,7 @@ func parseFlags(args []string) (options, error) {
 	var opt options
 	flags := flag.NewFlagSet("engines", flag.ContinueOnError)
 	flags.StringVar(&opt.suite, "suite", "trixie", "Debian `release` with the engine")
-	flags.StringVar(&opt.moby, "moby", "", "`version` of the module github.com/moby/moby/v2 to compile the engine from")
+	flags.StringVar(&opt.moby, "moby", "", "`version` of the module github.com/moby/moby/v2 to compile the engine from, or newest")
 	flags.StringVar(&opt.store, "store", storeGraph, "where the engine keeps images: "+storeGraph+" or "+storeContainerd)
 	flags.StringVar(&opt.settings, "config", "{}", "more settings for the engine, in `JSON`, as in /etc/docker/daemon.json")
 	flags.StringVar(&opt.log, "log", "", "`file` for the engine's log (default: none is kept)")
@@ -93,6 +93,9 @@ func parseFlags(args []string) (options, error) {
 		return opt, err
 	}
 	opt.command = flags.Args()
+	if opt.moby == "newest" {
+		opt.moby = moby.Newest
+	}
 	if opt.store != storeGraph && opt.store != storeContainerd {
 		return opt, fmt.Errorf("-store is %s or %s", storeGraph, storeContainerd)
 	}

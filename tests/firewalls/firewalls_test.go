@@ -93,9 +93,11 @@ func TestUFW(t *testing.T) {
 	m.expect("with only ufw-docker", true)
 }
 
+const startFirewalld = "firewalld --nofork --nopid >/var/log/out 2>&1 & for try in $(seq 20); do ! firewall-cmd --state || exit 0; sleep 1; done; cat /var/log/out; exit 1"
+
 func TestFirewalld(t *testing.T) {
 	m := newMachine(t)
-	m.admin("firewalld --nofork --nopid >/var/log/out 2>&1 & for try in $(seq 20); do ! firewall-cmd --state || exit 0; sleep 1; done; cat /var/log/out; exit 1")
+	m.admin(startFirewalld)
 	m.startEngine()
 	m.startDaemon()
 	m.expect("with the default rules", true)
@@ -116,4 +118,27 @@ func TestFirewalld(t *testing.T) {
 		firewall-cmd --permanent --policy lan --add-egress-zone ANY
 		firewall-cmd --permanent --policy lan --add-rich-rule 'rule family=ipv4 destination address=192.0.2.2 reject'; firewall-cmd --reload`)
 	m.expect("with a policy", false)
+}
+
+// These cases need no DOCKER-USER, so they also run with the nftables backend of Engine 29.
+func TestAnyBackend(t *testing.T) {
+	for name, c := range map[string]struct{ start, reload, refuse string }{
+		"ufw": {"ufw default reject routed; ufw --force enable", "ufw reload", "ufw route reject to 192.0.2.2"},
+		"firewalld": {startFirewalld, "firewall-cmd --reload", `firewall-cmd --permanent --new-policy lan
+			firewall-cmd --permanent --policy lan --add-ingress-zone docker
+			firewall-cmd --permanent --policy lan --add-egress-zone ANY
+			firewall-cmd --permanent --policy lan --add-rich-rule 'rule family=ipv4 destination address=192.0.2.2 reject'; firewall-cmd --reload`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := newMachine(t)
+			m.admin(c.start)
+			m.startEngine()
+			m.startDaemon()
+			m.expect("with the default rules", true)
+			m.admin(c.reload)
+			m.expect("after a reload", true)
+			m.admin(c.refuse)
+			m.expect("with the admin's rule", false)
+		})
+	}
 }
