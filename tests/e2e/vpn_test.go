@@ -22,12 +22,15 @@ func TestVPNRestarts(t *testing.T) {
 	tasks := c.mustServe(t, "probe_echo")
 	local := tasks[slices.IndexFunc(tasks, func(task api.TaskEntry) bool { return task.NodeName == node })]
 	visitor := c.beside(t, node, public, client)
+	var device *net.Interface // a VPN has no hardware address that could change
+	mustDo(t, c.In(node, func() (err error) {
+		device, err = net.InterfaceByName("eth0")
+		return err
+	}))
 	stopVPN := func() { ipIn(t, c.NamespaceName(node), "link del eth0\n") }
 	startVPN := func() {
 		ipIn(t, c.NamespaceName("sw"), fmt.Sprintf("link add %s master sw up type veth peer name eth0 netns %s\n", node, c.NamespaceName(node)))
-		ipIn(t, c.NamespaceName(node), fmt.Sprintf("link set eth0 up\naddr add %s/24 dev eth0\n", c.find(node).Addr))
-		ipIn(t, c.NamespaceName("n1"), "neigh flush dev eth0\n") // unlike a VPN, the device has a new hardware address
-		ipIn(t, c.NamespaceName(lab.ClientName), "neigh flush dev eth0\n")
+		ipIn(t, c.NamespaceName(node), fmt.Sprintf("link set eth0 address %s up\naddr add %s/24 dev eth0\n", device.HardwareAddr, c.find(node).Addr))
 	}
 	serves := func(what string, from vantage, addr string, replicas int) {
 		t.Helper()
@@ -73,7 +76,7 @@ func TestVPNRestarts(t *testing.T) {
 	servesAlone("by a daemon that has started without the VPN")
 	ipIn(t, c.NamespaceName("sw"), "link del "+node+"\n")
 	startVPN()
-	recovers()
+	recovers() // may take 30 s: after two outages in a row, n1 avoids the path as one that flaps
 }
 
 // callsOut waits until a task reaches a server at an address of another machine.
