@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -21,7 +20,6 @@ type ownEngine struct {
 	*engine
 	socket string // unix://PATH
 	args   []string
-	env    []string
 	log    *os.File
 	cmd    *exec.Cmd
 }
@@ -82,7 +80,7 @@ func startEngineIn(t *testing.T, dataRoot string) *ownEngine {
 func (e *ownEngine) start(t *testing.T) {
 	t.Helper()
 	e.cmd = exec.Command(e.args[0], e.args[1:]...)
-	e.cmd.Env = slices.Concat(os.Environ(), e.env, []string{"PATH=" + os.Getenv("PATH") + ":/usr/sbin:/sbin"})
+	e.cmd.Env = append(os.Environ(), "PATH="+os.Getenv("PATH")+":/usr/sbin:/sbin")
 	e.cmd.Stdout, e.cmd.Stderr = e.log, e.log
 	// In the machine's network namespace, `--bridge none` would delete the bridge of the machine's engine.
 	e.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Cloneflags: syscall.CLONE_NEWNET}

@@ -9,7 +9,11 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
+
+	"github.com/moby/moby/client"
+	"github.com/moby/moby/client/pkg/versions"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/lab"
@@ -48,12 +52,12 @@ func fileOf(t *testing.T, images map[string]string, but ...string) string {
 	return file
 }
 
-// has reports whether an engine has an image. After a pull, containerd's image store has the digest as its ID.
-func (e *ownEngine) has(t *testing.T, image pushedImage) bool {
-	return slices.ContainsFunc([]string{image.id, image.digest}, func(id string) bool {
-		_, err := e.ImageInspect(t.Context(), id)
-		return err == nil
-	})
+// has reports whether an engine has an image. In containerd's image store, a copy has an ID of its own.
+func (e *ownEngine) has(t *testing.T, pushed pushedImage) bool {
+	t.Helper()
+	list, err := e.ImageList(t.Context(), client.ImageListOptions{All: true, Filters: client.Filters{}.Add("label", "name="+pushed.name)})
+	mustDo(t, err)
+	return len(list.Items) > 0
 }
 
 func (e *ownEngine) awaitImage(t *testing.T, image pushedImage) {
@@ -165,9 +169,16 @@ func TestRegistryMirror(t *testing.T) {
 	t.Parallel()
 	const proxyAddr = "127.0.0.1:3128"
 	e := startEngine(t)
-	e.args, e.env = append(e.args, "--registry-mirror", "http://"+privateRegistryAddr), []string{"HTTPS_PROXY=http://" + proxyAddr}
+	e.args = append(e.args, "--registry-mirror", "http://"+privateRegistryAddr)
+	version, err := e.ServerVersion(t.Context(), client.ServerVersionOptions{})
+	mustDo(t, err)
+	callsHub, hasCalled := versions.GreaterThanOrEqualTo(version.Version, "25"), atomic.Bool{}
+	if callsHub {
+		e.args = append(e.args, "--https-proxy", "http://"+proxyAddr)
+	}
 	e.restart(t)
 	e.serve(t, proxyAddr, http.HandlerFunc(func(_ http.ResponseWriter, req *http.Request) {
+		hasCalled.Store(true)
 		select {
 		case <-req.Context().Done():
 		case <-t.Context().Done():
@@ -177,4 +188,7 @@ func TestRegistryMirror(t *testing.T) {
 	c := clusterOn(t, e)
 	c.run(t, "n1", "deploy", "-c", fileOf(t, map[string]string{"web": "public/web:1"}), "shop")
 	c.mustServe(t, "shop_web")
+	if callsHub && !hasCalled.Load() {
+		t.Error("the engine has not waited for Docker Hub")
+	}
 }

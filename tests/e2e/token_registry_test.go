@@ -103,7 +103,9 @@ func (r *tokenRegistry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		fmt.Fprintf(w, `{"errors": [{"code": %q, "message": %q}]}`, code, message)
 	}
 	if req.URL.Path == "/token" {
-		_, password, hasLogin := req.BasicAuth()
+		_, password, _ := req.BasicAuth()
+		password += req.PostFormValue("password") // containerd uses OAuth
+		hasLogin := password != ""
 		repository := strings.TrimSuffix(strings.TrimPrefix(req.FormValue("scope"), "repository:"), ":pull")
 		if hasLogin && (r.expired.Load() || password != registryPassword) {
 			refuse(http.StatusForbidden, "DENIED", "denied")
@@ -112,7 +114,7 @@ func (r *tokenRegistry) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		if !hasLogin && !strings.HasPrefix(repository, "public/") {
 			repository = ""
 		}
-		_ = json.NewEncoder(w).Encode(map[string]string{"token": r.token(repository)})
+		_ = json.NewEncoder(w).Encode(map[string]string{"access_token": r.token(repository)})
 		return
 	}
 	if req.Method == http.MethodGet && strings.Contains(req.URL.Path, "/manifests/") && req.Header.Get("Authorization") != "" {
@@ -134,11 +136,12 @@ var (
 )
 
 // pushedImage is an image of the probe in a tokenRegistry.
-type pushedImage struct{ name, id, digest string }
+type pushedImage struct{ name, digest string }
 
 // push stores an image of the probe under REPOSITORY:TAG. Its configuration claims an architecture.
 func (r *tokenRegistry) push(t *testing.T, name, arch string, form manifestForm) pushedImage {
 	t.Helper()
+	image := privateRegistryAddr + "/" + name
 	repository, tag, _ := strings.Cut(name, ":")
 	send := func(method, target, kind string, content []byte) http.Header {
 		req, res := httptest.NewRequestWithContext(t.Context(), method, target, bytes.NewReader(content)), httptest.NewRecorder()
@@ -149,8 +152,8 @@ func (r *tokenRegistry) push(t *testing.T, name, arch string, form manifestForm)
 		}
 		return res.Header()
 	}
-	config := fmt.Appendf(nil, `{"architecture": %q, "os": "linux", "config": {"Entrypoint": ["/probe"], "Env": ["VERSION=%s"]},
-		"rootfs": {"type": "layers", "diff_ids": [%q]}}`, arch, name, contentDigest(r.layer))
+	config := fmt.Appendf(nil, `{"architecture": %q, "os": "linux", "config": {"Entrypoint": ["/probe"], "Labels": {"name": %q}},
+		"rootfs": {"type": "layers", "diff_ids": [%q]}}`, arch, image, contentDigest(r.layer))
 	for _, blob := range [][]byte{r.layer, config} {
 		upload := send(http.MethodPost, "/v2/"+repository+"/blobs/uploads/", "", nil).Get("Location")
 		send(http.MethodPut, upload+"&digest="+contentDigest(blob), "application/octet-stream", blob)
@@ -159,7 +162,7 @@ func (r *tokenRegistry) push(t *testing.T, name, arch string, form manifestForm)
 		"layers": [{"mediaType": %q, "size": %d, "digest": %q}]}`,
 		form.manifest, form.config, len(config), contentDigest(config), form.layer, len(r.layer), contentDigest(r.layer))
 	send(http.MethodPut, "/v2/"+repository+"/manifests/"+tag, form.manifest, manifest)
-	return pushedImage{privateRegistryAddr + "/" + name, contentDigest(config), contentDigest(manifest)}
+	return pushedImage{image, contentDigest(manifest)}
 }
 
 // logIn gives a cluster's commands the login of the private registries, as GitLab's pipelines get theirs.

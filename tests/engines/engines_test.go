@@ -173,6 +173,20 @@ func TestEveryEngine(t *testing.T) {
 	}
 }
 
+// The labs with a registry pass on the newest engine. Only engines from 25 on wait for a blocked Docker Hub.
+func TestNewestWithRegistries(t *testing.T) {
+	if os.Getenv(everyEngine) == "" {
+		t.Skip("run make test-engines")
+	}
+	tests := []string{"TestExpiredToken", "TestRegistryLookups", "TestRegistryMirror"}
+	out := command(t, build(t, newest), append(newest, "--", "go", "test", "-count=1", "-v", "../e2e", "-run", strings.Join(tests, "|"))...)
+	for _, test := range tests {
+		if !strings.Contains(out, "--- PASS: "+test+" ") {
+			t.Errorf("%s has not passed:\n%s", test, out)
+		}
+	}
+}
+
 // orch migrate and the Swarm judge pass if the Swarm and orch's nodes run on the newest engine.
 func TestNewestSwarm(t *testing.T) {
 	if os.Getenv(everyEngine) == "" {
