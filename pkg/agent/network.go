@@ -66,11 +66,16 @@ func (a *Agent) syncNetwork(ctx context.Context) {
 		case <-linksChanged:
 		case <-localChanged:
 		case <-machinesChanged:
+		case <-a.reapply:
+			a.isApplied = false
 		case <-again.C:
 			a.reserved, a.isApplied = nil, false
 		}
 	}
 }
+
+// ApplyAgain applies the network although its plan is the same. The data plane and the tunnels then read the uplink's MTU.
+func (a *Agent) ApplyAgain() { a.reapply.send() }
 
 // SetLocal tells the agent which addresses the machine has, sorted. The first call must come before Run. Otherwise the first
 // plan may lack the ports on these addresses.

@@ -201,6 +201,23 @@ func TestNetworkIsRestored(t *testing.T) {
 	})
 }
 
+// A new MTU does not wait for the next interval.
+func TestApplyAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &gate{}
+		a := gatedAgent(g, g, slog.DiscardHandler)
+		a.view.Set(publishing(api.Port{Published: 40000, Target: 80, Protocol: api.TCP}))
+		go a.syncNetwork(t.Context())
+		synctest.Wait()
+		g.done = nil
+		a.ApplyAgain()
+		synctest.Wait()
+		if diff := cmp.Diff([]string{"answer on [40000]"}, g.done); diff != "" {
+			t.Errorf("(-want +got):\n%s", diff)
+		}
+	})
+}
+
 // The plan names the tunnel devices, and the managers learn of each change. A device that
 // cannot be created does not stop the network.
 func TestMakeTunnels(t *testing.T) {

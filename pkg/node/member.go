@@ -270,6 +270,9 @@ func (m *member) openAgent() error {
 	m.run("network", m.network.keep)
 	m.readLocalAddrs()
 	m.run("local addresses", func(ctx context.Context) error { return netdev.WatchLocal(ctx, m.readLocalAddrs) })
+	m.run("MTU", func(ctx context.Context) error {
+		return netdev.WatchMTU(ctx, m.network.uplink.Name, m.agent.ApplyAgain)
+	})
 	m.run("flows", func(ctx context.Context) error { return m.network.Run(ctx, m.log.With("part", "flows")) })
 	m.run("abandoned connections", m.resetAbandoned)
 	if err := m.announceEmptied(); err != nil {
