@@ -113,20 +113,25 @@ func (b *base) logCarried(c dataplane.Carried) {
 // reports a change. It fails, and the daemon restarts, when another interface gets the node's
 // address.
 func (n *nodeNetwork) keep(ctx context.Context) error {
-	away := false
+	var logged string // why the node is unreachable, as last logged
 	return netdev.Watch(ctx, func() error {
 		n.repair(ctx)
 		uplink, err := netdev.UplinkOf(n.self.Addr)
+		var why string
+		if err != nil {
+			present, _ := netdev.DefaultAddr() // the advice works without it
+			why = lacksAddr(n.self.Addr, present)
+		}
 		switch {
-		case err != nil && !away:
-			n.log.Warn("this node has lost its address: other nodes cannot reach it", "uplink", n.uplink.Name, "err", err)
+		case err != nil && why != logged: // again if DHCP gives the machine another address
+			n.log.Warn("this node has lost its address: other nodes cannot reach it", "uplink", n.uplink.Name, "err", why)
 		case err == nil && uplink.Index != n.uplink.Index:
 			return fmt.Errorf("%s has moved from interface %s (number %d) to %s (number %d): the daemon must restart to use it",
 				n.self.Addr, n.uplink.Name, n.uplink.Index, uplink.Name, uplink.Index)
-		case err == nil && away:
+		case err == nil && logged != "":
 			n.log.Info("this node has its address again", "uplink", uplink.Name)
 		}
-		away = err != nil
+		logged = why
 		return nil
 	})
 }

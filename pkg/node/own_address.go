@@ -41,17 +41,22 @@ func (w whereabouts) obstacle() string {
 	case w.isCopy && !w.hasRecorded:
 		return fmt.Sprintf("this machine is a copy of the node at %s, and the cluster refuses it: %s", w.recorded, resetCopy)
 	case !w.hasWanted:
-		found, next := "", "ADDRESS"
-		if w.present.IsValid() {
-			found, next = fmt.Sprintf(", but has %s", w.present), w.present.String()
-		}
-		return fmt.Sprintf("this machine does not have the node's address %s%s: give it that address again, or put `--advertise-addr %s` into ORCH_OPTS in /etc/default/orch, and `systemctl restart orch`. "+
-			"If it is a copy of another machine, run `orch leave --force` here instead", w.wanted, found, next)
+		return lacksAddr(w.wanted, w.present)
 	case w.otherHardware && !w.hasRecorded && w.waited < originalPatience:
 		return fmt.Sprintf("this machine has the identity of the node at %s, but other hardware: if the node has moved here, wait until that address has been silent for %.0f minutes. If this is a copy, %s",
 			w.recorded, originalPatience.Minutes(), resetCopy)
 	}
 	return ""
+}
+
+// lacksAddr explains a missing address, with a colon before the advice. present is the machine's address, if that is known.
+func lacksAddr(wanted, present netip.Addr) string {
+	found, next := "", "ADDRESS"
+	if present.IsValid() {
+		found, next = fmt.Sprintf(", but has %s", present), present.String()
+	}
+	return fmt.Sprintf("this machine does not have the node's address %s%s: give it that address again, or put `--advertise-addr %s` into ORCH_OPTS in /etc/default/orch, and `systemctl restart orch`. "+
+		"If it is a copy of another machine, run `orch leave --force` here instead", wanted, found, next)
 }
 
 // locate collects the whereabouts of this machine.
