@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -38,6 +39,9 @@ func (l *Links) Entrances(wanted func(device string) bool) ([]api.Entrance, erro
 			continue // the device has gone
 		}
 		attrs := dev.Attrs()
+		if _, ofTask := l.taskOf(dev); ofTask || strings.HasPrefix(attrs.Name, "orch-") {
+			continue // a network manager has given one of our devices an address
+		}
 		e := api.Entrance{IfIndex: index, Clients: wanted(attrs.Name), Nodes: shareSubnet(uplink, subnets[index]), Bare: attrs.EncapType == "none"}
 		if (e.Bare || attrs.EncapType == "ether") && attrs.Name != l.cfg.Uplink && (e.Clients || e.Nodes) {
 			entrances = append(entrances, e)

@@ -76,3 +76,17 @@ func TestEntranceOfAVPN(t *testing.T) {
 		return err
 	})
 }
+
+// dhcpcd gives addresses to all devices. An entrance would drop the task's packets, as those of a stranger.
+func TestOwnDevicesAreNoEntrances(t *testing.T) {
+	f := newFabric(t)
+	f.attach(t, taskA, newNS(t), addrA)
+	sh(t, f.node, "ip link add orch-merge type vxlan id 1 dstport 4789\nip addr add 169.254.3.4/16 dev orch-merge\nip addr add 169.254.3.5/16 dev "+DeviceName(taskA))
+	in(t, f.node, func() error {
+		entrances, err := f.links.Entrances(func(string) bool { return true })
+		if len(entrances) > 0 {
+			t.Errorf("the entrances are %+v, want none", entrances)
+		}
+		return err
+	})
+}
