@@ -139,11 +139,11 @@ const addrGenNone = 1
 
 // uplinkMTU returns the last known MTU while the uplink is missing, so that a task can restart while a VPN is stopped.
 func (l *Links) uplinkMTU() (int, error) {
-	uplink, err := netlink.LinkByName(l.cfg.Uplink)
+	mtu, err := UplinkMTU(l.cfg.Uplink)
 	if err == nil {
-		l.lastMTU.Store(int64(uplink.Attrs().MTU))
+		l.lastMTU.Store(int64(mtu))
 	} else if !isNotFound(err) || l.lastMTU.Load() == 0 {
-		return 0, fmt.Errorf("look up uplink %s: %w", l.cfg.Uplink, err)
+		return 0, err
 	}
 	return int(l.lastMTU.Load()), nil
 }

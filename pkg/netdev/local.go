@@ -47,18 +47,6 @@ func WatchLocal(ctx context.Context, look func()) error {
 	return watchClosely(ctx, look, isOfLocalRoute, unix.RTNLGRP_IPV4_ROUTE, unix.RTNLGRP_IPV6_ROUTE)
 }
 
-// WatchMTU calls changed at once, and whenever a device's MTU has changed. It returns when ctx ends.
-func WatchMTU(ctx context.Context, device string, changed func()) error {
-	known := 0
-	look := func() {
-		if link, err := netlink.LinkByName(device); err == nil && link.Attrs().MTU != known { // the device may be missing
-			known = link.Attrs().MTU
-			changed()
-		}
-	}
-	return watchClosely(ctx, look, func(syscall.NetlinkMessage) bool { return true }, unix.RTNLGRP_LINK)
-}
-
 // watchClosely calls look at once, and after each relevant message to one of the groups.
 func watchClosely(ctx context.Context, look func(), relevant func(syscall.NetlinkMessage) bool, groups ...uint) error {
 	socket, err := nl.Subscribe(unix.NETLINK_ROUTE, groups...)

@@ -66,24 +66,3 @@ func TestWatchLocal(t *testing.T) {
 		return errors.Join(err, watchErr)
 	})
 }
-
-func TestWatchMTU(t *testing.T) {
-	f := newFabric(t)
-	in(t, f.node, func() (err error) {
-		ctx, cancel := context.WithTimeout(t.Context(), lookInterval/2)
-		defer cancel()
-		calls := 0
-		watchErr := WatchMTU(ctx, "up0", func() {
-			calls++
-			if calls > 1 {
-				cancel()
-				return
-			}
-			err = netlink.LinkSetMTU(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Name: "up0"}}, 1400)
-		})
-		if calls != 2 {
-			t.Errorf("%d calls, want one at the start and one for the change", calls)
-		}
-		return errors.Join(err, watchErr)
-	})
-}

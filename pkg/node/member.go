@@ -271,7 +271,7 @@ func (m *member) openAgent() error {
 	m.readLocalAddrs()
 	m.run("local addresses", func(ctx context.Context) error { return netdev.WatchLocal(ctx, m.readLocalAddrs) })
 	m.run("MTU", func(ctx context.Context) error {
-		return netdev.WatchMTU(ctx, m.network.uplink.Name, m.agent.ApplyAgain)
+		return netdev.WatchMTU(ctx, m.network.uplink.Name, m.followMTU)
 	})
 	m.run("flows", func(ctx context.Context) error { return m.network.Run(ctx, m.log.With("part", "flows")) })
 	m.run("abandoned connections", m.resetAbandoned)
@@ -283,6 +283,9 @@ func (m *member) openAgent() error {
 	m.run("managers alive", func(ctx context.Context) error { return m.managers.FollowGossip(ctx, m.gossip.members.Changed) })
 	return nil
 }
+
+// followMTU fits the data plane and the tunnels to a new MTU of the uplink.
+func (m *member) followMTU(int) { m.agent.ApplyAgain() }
 
 // gossipPeers returns the gossip addresses of all known nodes but this one.
 func (m *member) gossipPeers() []string {
