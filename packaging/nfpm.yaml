@@ -29,6 +29,7 @@ contents:
   - {src: packaging/vpn.conf, dst: /usr/lib/systemd/system/nebula@.service.d/orch.conf}
   - {src: packaging/vpn.conf, dst: /usr/lib/systemd/system/netbird@.service.d/orch.conf}
   - {src: packaging/vpn.conf, dst: /usr/lib/systemd/system/tinc@.service.d/orch.conf}
+  - {src: packaging/dhcpcd.hook, dst: /usr/lib/dhcpcd/dhcpcd-hooks/00-orch, packager: deb}
   - {src: packaging/orch.default, dst: /etc/default/orch, type: config|noreplace}
   - {src: packaging/needrestart.conf, dst: /etc/needrestart/conf.d/orch.conf, type: config|noreplace, packager: deb}
   - {src: dist/share/man/man1/*.gz, dst: /usr/share/man/man1/}
