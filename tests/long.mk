@@ -100,7 +100,7 @@ test-apps: go ## WordPress with MariaDB, PostgreSQL, etcd, nginx and RabbitMQ: d
 	ORCH_APPS=1 $(LONG_TEST) ./tests/e2e -run '^TestApp[A-Z]' -count=1 -timeout 40m -v
 	ORCH_APPS=1 $(LONG_TEST) ./pkg/feature/backups/work -run '^TestPresetMySQLFrom80To84$$' -count=1 -timeout 15m -v
 
-test-tools: go ## Ansible, OpenTofu and the other tools of Swarm, against orch and against a real Swarm; the cost of Traefik's polling; ufw, firewalld and CrowdSec (root)
+test-tools: go ## Ansible, OpenTofu and the other tools of Swarm, against orch and against a real Swarm; the cost of Traefik's polling; ufw, firewalld, CrowdSec and network managers (root)
 	packaging/deps.sh tools
 	ORCH_TOOLS=1 $(LONG_TEST) ./tests/e2e -run '^TestTool' -count=1 -parallel 1 -timeout 60m -v
 	ORCH_TOOLS=1 $(LONG_TEST) ./tests/firewalls -count=1 -timeout 20m -v
