@@ -43,6 +43,8 @@ const (
 	fromDeployed
 	// fromOthers: the content that another service has.
 	fromOthers
+	// fromSameDigest: the digest in the name, if another service has it. That service's ID for it may be a worker's word.
+	fromSameDigest
 )
 
 // sourcesOf lists where an image is searched for, by rule. The first source that has it counts.
@@ -51,7 +53,7 @@ const (
 // run. So a worker's answer counts only if no manager and no registry has one, and if maySupply allows it.
 var sourcesOf = map[imageRule][]imageSource{
 	ruleGiven:   {fromNodes},
-	ruleDigest:  {fromDeployed, fromOthers, fromManagers, fromRegistry, fromNodes},
+	ruleDigest:  {fromDeployed, fromSameDigest, fromManagers, fromRegistry, fromNodes, fromOthers},
 	ruleNew:     {fromManagers, fromRegistry, fromNodes, fromOthers},
 	ruleNewest:  {fromBuilt, fromRegistry, fromNewer, fromDeployed, fromNodes, fromOthers},
 	rulePull:    {fromRegistry, fromNewer, fromDeployed, fromNodes, fromOthers},
@@ -128,6 +130,10 @@ func (l *imageLookup) take(from imageSource) bool {
 		pin = l.deployed
 	case fromOthers:
 		pin = l.inUse
+	case fromSameDigest:
+		if strings.HasSuffix(l.image, "@"+l.inUse.Digest) {
+			pin = api.ImagePin{Digest: l.inUse.Digest, Platforms: l.inUse.Platforms}
+		}
 	case fromBuilt:
 		node = l.best(func(a *imageAnswer) bool { return l.isHere(a) && !a.published() })
 	case fromHere:
@@ -166,7 +172,7 @@ func (l *imageLookup) take(from imageSource) bool {
 }
 
 // mayBePulled reports whether the pin to a node's image keeps the image's digest. Such a pin promises that a registry has the
-// image, so the image gets no second copy, and its releases count as available. Only the registry can confirm an unproven digest.
+// image, so its releases count as available. Only the registry can confirm an unproven digest.
 func (l *imageLookup) mayBePulled(a *imageAnswer) bool {
 	digest := a.status.Digest
 	switch {

@@ -200,3 +200,27 @@ func TestReasonsAreListedOnce(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
+
+// A digest means one content. Another service's pin counts before the registry only if it has that digest.
+func TestDigestOfAnotherService(t *testing.T) {
+	published := api.ImagePin{Digest: "d1"}
+	for name, tt := range map[string]struct {
+		inUse, want api.ImagePin
+		requests    int
+	}{
+		"from the registry":     {api.ImagePin{Digest: "d1", Platforms: "linux/amd64"}, api.ImagePin{Digest: "d1", Platforms: "linux/amd64"}, 0},
+		"pull_policy never":     {api.ImagePin{ID: "id1", Platform: api.Platform{OS: "linux", Arch: "arm64"}}, published, 1},
+		"an ID from one worker": {api.ImagePin{ID: "id9", Digest: "d1"}, published, 0},
+		"another digest":        {api.ImagePin{Digest: "d2"}, published, 1},
+	} {
+		requests := 0
+		l := &imageLookup{lookupKey: lookupKey{image: "i@d1", rule: ruleDigest}, inUse: tt.inUse}
+		l.settle(func() []imageAnswer {
+			requests++
+			return []imageAnswer{{&api.Node{}, api.ImageStatus{Pullable: true, Digest: "d1"}}}
+		})
+		if l.pin != tt.want || requests != tt.requests {
+			t.Errorf("%s: the pin is %+v after %d requests, want %+v after %d", name, l.pin, requests, tt.want, tt.requests)
+		}
+	}
+}
