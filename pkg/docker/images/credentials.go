@@ -87,16 +87,16 @@ func isMissing(helper string) bool {
 	return err != nil
 }
 
-// readDockerConfig reads Docker's configuration. A missing file is an empty one.
+// readDockerConfig reads Docker's configuration. A missing file is an empty one. After an error, it still returns what it has read.
 func readDockerConfig() (*configfile.ConfigFile, error) {
 	home, _ := os.UserHomeDir() // config.Dir would keep its first answer
 	file := configfile.New(filepath.Join(cmp.Or(os.Getenv(config.EnvOverrideConfigDir), filepath.Join(home, ".docker")), config.ConfigFileName))
 	data, err := input.ReadFile(file.Filename, input.MaxText)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
+		return file, err
 	}
 	if file.LoadFromReader(bytes.NewReader(data)) != nil {
-		return nil, fmt.Errorf("%s is not the configuration that `docker login` writes", file.Filename)
+		return file, fmt.Errorf("%s is not the configuration that `docker login` writes", file.Filename)
 	}
 	return file, nil
 }

@@ -15,10 +15,7 @@ import (
 // ContextHost returns the socket or named pipe of the current `docker context`, or "". Docker Desktop, Colima
 // and OrbStack announce their engines that way.
 func ContextHost() string {
-	config, err := readDockerConfig()
-	if err != nil {
-		return ""
-	}
+	config, _ := readDockerConfig() // a damaged login does not matter here
 	var meta struct {
 		Endpoints struct{ Docker struct{ Host string } }
 	}

@@ -11,7 +11,7 @@ import (
 func TestContextHost(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("DOCKER_CONFIG", dir)
-	files := map[string]string{"config.json": `{"currentContext": "desktop-linux"}`}
+	files := map[string]string{"config.json": `{"currentContext": "desktop-linux", "auths": {"old.example.com": {"auth": "damaged"}}}`}
 	for name, host := range map[string]string{"desktop-linux": "unix:///Users/ann/.docker/run/docker.sock", "server": "ssh://root@server"} {
 		files[fmt.Sprintf("contexts/meta/%x/meta.json", sha256.Sum256([]byte(name)))] = fmt.Sprintf(`{"Endpoints": {"docker": {"Host": %q}}}`, host)
 	}
