@@ -122,3 +122,16 @@ func TestTwoServicesShareACopy(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
+
+// A node gets no login but the one that the service's next task would bring there.
+func TestLoginOfACopy(t *testing.T) {
+	old := api.TaskSpec{Image: "private.example.com/web:1", Pin: api.ImagePin{Digest: "before"}, RegistryAuth: &api.RegistryAuth{Token: "for a only"}}
+	s := surveyOfService([]*engine{node("a", inUse("d"), inUse("before")), node("b", inUse("d"))}, func(svc *api.Service, _ *api.Snapshot) {
+		svc.Previous = &api.ServiceSpec{Task: old, Placement: api.Placement{Constraints: []api.Constraint{{Key: "node.hostname", Op: api.OpEqual, Value: "a"}}}}
+	})
+	for _, c := range s.planCopies(noon) {
+		if c.image.RegistryAuth != nil {
+			t.Errorf("%s gets the login of %s", c.to.node.Hostname, c.image.Image)
+		}
+	}
+}

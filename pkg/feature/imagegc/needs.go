@@ -1,7 +1,6 @@
 package imagegc
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -115,7 +114,7 @@ func needsOf(snap *api.Snapshot, releases []api.Release) (needs []need) {
 		for _, image := range task.Images() {
 			if u := (use{svc, image.Image, image.Pin}); !seen[u] && task.Attended == nil {
 				seen[u] = true
-				image.RegistryAuth = cmp.Or(change.Credentials(nil, image.Image, svc), image.RegistryAuth)
+				image.RegistryAuth = change.Credentials(nil, image.Image, svc) // an earlier version's login may be for other nodes
 				needs = append(needs, need{image, svc, isCurrent})
 			}
 		}
