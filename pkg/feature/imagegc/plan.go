@@ -62,12 +62,9 @@ func (s *survey) planRemovals(all bool) (removals []placed) {
 	skip := make(map[spot]bool)
 	for _, n := range s.needs {
 		candidates := s.candidates(n)
-		stay := s.keepers(n, candidates)
-		if !allHold(stay) { // any holder may be the source of the copy
-			stay = candidates
-		}
-		for _, p := range stay {
-			if p.holds() {
+		keepers := s.keepers(n, candidates)
+		for _, p := range candidates {
+			if p.holds() && (slices.Contains(keepers, p) || p.standsIn(keepers)) {
 				skip[p.spot()] = true
 			}
 		}
@@ -86,8 +83,11 @@ func (s *survey) planRemovals(all bool) (removals []placed) {
 	return removals
 }
 
-func allHold(engines []placed) bool {
-	return !slices.ContainsFunc(engines, func(p placed) bool { return !p.holds() })
+// standsIn reports whether a holder keeps its image until the keepers have theirs: too few do, or it may be a source.
+func (p placed) standsIn(keepers []placed) bool {
+	lacking := slices.DeleteFunc(slices.Clone(keepers), placed.holds)
+	mayCopy := func(to placed) bool { return to.node.Platform() == p.node.Platform() }
+	return len(keepers)-len(lacking) < keptCopies || slices.ContainsFunc(lacking, mayCopy)
 }
 
 // planCopies returns a copy for each keeper that lacks its image, and enters it into the survey. It leaves out the

@@ -78,3 +78,13 @@ func TestRemovals(t *testing.T) {
 		}
 	}
 }
+
+// No node can copy an image from another platform. So one that lacks it is no reason to keep it everywhere.
+func TestRemovalsBesideAnotherPlatform(t *testing.T) {
+	old := unused("r", 30*day)
+	s := surveyOfService([]*engine{node("a", old), node("b", old), node("c", old).with(full), node("d").with(arm)}, nil)
+	s.needs = needsOf(s.snap, []api.Release{{Images: []api.ReleaseImage{{Service: "web", Image: "web:1", Pin: api.ImagePin{Digest: "r"}}}}})
+	if got := s.planRemovals(false); len(got) != 1 || got[0].node.Hostname != "c" {
+		t.Errorf("%d copies are removed, want that of c", len(got))
+	}
+}
