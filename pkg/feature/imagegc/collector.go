@@ -32,11 +32,44 @@ type failure struct {
 	retryAt time.Time
 }
 
+// failures has the failed copies by engine, and by the image's first key.
+type failures map[string]map[string]failure
+
+// of counts an engine's failures. A node that hangs with one image probably does so with the next.
+func (f failures) of(e *engine) (count int) {
+	for _, failure := range f[e.Engine] {
+		count += failure.count
+	}
+	return count
+}
+
+// note records the result of a copy.
+func (f failures) note(c imageCopy, succeeded bool, now time.Time) {
+	engine, image := c.to.Engine, c.keys()[0]
+	if succeeded {
+		delete(f[engine], image)
+		return
+	}
+	if f[engine] == nil {
+		f[engine] = map[string]failure{}
+	}
+	count := f[engine][image].count + 1
+	f[engine][image] = failure{count, now.Add(copyRetries.After(count))}
+}
+
+// forgetOld removes the failures of copies that have not been tried again.
+func (f failures) forgetOld(now time.Time) {
+	maps.DeleteFunc(f, func(_ string, byImage map[string]failure) bool {
+		maps.DeleteFunc(byImage, func(_ string, f failure) bool { return now.Sub(f.retryAt) > copyRetries.Last })
+		return len(byImage) == 0
+	})
+}
+
 // collector is the leader's part: it asks the nodes for their images, and applies the plans.
 type collector struct {
 	releases func(*api.Snapshot) ([]api.Release, error)
 	holds    holds
-	deployed chan struct{} // has a value after a deploy
+	deployed chan struct{} // has a value after a deploy, or after a round that has left copies
 	// removing is held from a survey to its last removal. Otherwise two plans could keep different copies of an
 	// image, and together remove all.
 	removing wait.Mutex
@@ -58,16 +91,21 @@ func (c *collector) holdDuringDeploy(ctx context.Context, m *feature.Manager, re
 	release := c.holds.deploy(keys, m.Now())
 	context.AfterFunc(ctx, func() {
 		release()
-		select {
-		case c.deployed <- struct{}{}:
-		default:
-		}
+		c.hurry()
 	})
 	return nil
 }
 
+// hurry has the next round begin as soon as the tasks have their images.
+func (c *collector) hurry() {
+	select {
+	case c.deployed <- struct{}{}:
+	default:
+	}
+}
+
 func (c *collector) run(ctx context.Context, m *feature.Manager) {
-	failures := map[spot]failure{}
+	failed := failures{}
 	for arriving := map[api.ImagePin]bool(nil); c.awaitRound(ctx, m, arriving); {
 		s, res, err := c.collect(ctx, m, false, false)
 		if err != nil {
@@ -78,15 +116,15 @@ func (c *collector) run(ctx context.Context, m *feature.Manager) {
 			m.Log.Debug("old images may remain", "why", failure)
 		}
 		now := m.Now()
-		maps.DeleteFunc(failures, func(_ spot, f failure) bool { return now.Sub(f.retryAt) > copyRetries.Last })
-		s.failures, arriving = failures, arrivingImages(s.snap, now)
+		failed.forgetOld(now)
+		s.failures, arriving = failed, arrivingImages(s.snap, now)
 		for _, next := range s.planCopies(now) {
-			if next.apply(ctx, m) {
-				delete(failures, next.spot())
-			} else {
-				count := failures[next.spot()].count + 1
-				failures[next.spot()] = failure{count, m.Now().Add(copyRetries.After(count))}
+			if m.Now().Sub(now) >= interval { // the plan may be outdated, and removals are due
+				c.hurry()
+				break
 			}
+			succeeded := next.apply(ctx, m)
+			failed.note(next, succeeded, m.Now())
 		}
 	}
 }

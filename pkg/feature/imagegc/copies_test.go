@@ -99,12 +99,12 @@ func TestCopiesOfARegistrysImage(t *testing.T) {
 func TestCopyAfterAFailure(t *testing.T) {
 	later := failure{count: 1, retryAt: noon.Add(time.Minute)}
 	for name, tt := range map[string]struct {
-		failures map[spot]failure
+		failures failures
 		want     []string
 	}{
-		"another node": {map[spot]failure{{"b", "d"}: later}, []string{"d to c"}},
-		"a pause":      {map[spot]failure{{"b", "d"}: later, {"c", "d"}: later}, nil},
-		"again":        {map[spot]failure{{"b", "d"}: {count: 2}, {"c", "d"}: {count: 1}}, []string{"d to c"}},
+		"another node": {failures{"b": {"d": later}}, []string{"d to c"}},
+		"a pause":      {failures{"b": {"d": later}, "c": {"d": later}}, nil},
+		"again":        {failures{"b": {"d": {count: 2}}, "c": {"d": {count: 1}}}, []string{"d to c"}},
 	} {
 		s := surveyOfService([]*engine{node("a", inUse("d")), node("b"), node("c")}, nil)
 		s.failures = tt.failures

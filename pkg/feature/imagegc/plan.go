@@ -22,11 +22,10 @@ const (
 
 // survey is the input of the plans.
 type survey struct {
-	snap    *api.Snapshot
-	engines []*engine
-	needs   []need
-	// failures counts the copies that have failed in a row.
-	failures map[spot]failure
+	snap     *api.Snapshot
+	engines  []*engine
+	needs    []need
+	failures failures
 }
 
 // engine is a node with its images. Of nodes that share an engine, each reports all images, but only its own as
@@ -44,7 +43,7 @@ type placed struct {
 
 func (p placed) holds() bool { return p.image != nil }
 
-// spot identifies an image on an engine, by any of its keys.
+// spot identifies an image on an engine.
 type spot struct{ engine, image string }
 
 func (p placed) spot() spot { return spot{p.Engine, p.image.ID} }
@@ -54,8 +53,6 @@ type imageCopy struct {
 	need
 	to *engine
 }
-
-func (c imageCopy) spot() spot { return spot{c.to.Engine, c.keys()[0]} }
 
 // planRemovals returns the images to remove, on each node the longest unused first. all ignores their age.
 func (s *survey) planRemovals(all bool) (removals []placed) {
@@ -91,7 +88,7 @@ func (p placed) standsIn(keepers []placed) bool {
 }
 
 // planCopies returns a copy for each keeper that lacks its image, and enters it into the survey. It leaves out the
-// images that tasks are just getting: a copy would compete with them.
+// images that tasks are just getting: a copy would compete with them. The copies to nodes with failures come last.
 func (s *survey) planCopies(now time.Time) (copies []imageCopy) {
 	arriving := arrivingImages(s.snap, now)
 	for _, n := range s.needs {
@@ -101,15 +98,15 @@ func (s *survey) planCopies(now time.Time) (copies []imageCopy) {
 			continue
 		}
 		for _, p := range s.keepers(n, candidates) {
-			next := imageCopy{n, p.engine}
-			if p.holds() || now.Before(s.failures[next.spot()].retryAt) {
+			if p.holds() || now.Before(s.failures[p.Engine][n.keys()[0]].retryAt) {
 				continue
 			}
-			copies = append(copies, next)
+			copies = append(copies, imageCopy{n, p.engine})
 			p.Images = append(p.Images, api.NodeImage{Keys: n.keys()})
 			p.Disk.Free -= sizeAmong(candidates)
 		}
 	}
+	slices.SortStableFunc(copies, func(a, b imageCopy) int { return s.failures.of(a.to) - s.failures.of(b.to) })
 	return copies
 }
 
@@ -155,12 +152,12 @@ func (s *survey) candidates(n need) (candidates []placed) {
 		after := api.DiskUsage{Size: p.Disk.Size, Free: p.Disk.Free - size}
 		return !p.holds() && (p.drained() || after.Used() >= filling || !n.image.Pin.Runs(p.node))
 	})
-	failures := func(p placed) int { return s.failures[imageCopy{n, p.engine}.spot()].count }
+	failed := func(p placed) int { return s.failures[p.Engine][keys[0]].count }
 	slices.SortStableFunc(candidates, func(a, b placed) int {
 		if a.holds() && b.holds() {
 			return cmp.Or(falseFirst(a.image.Removable, b.image.Removable), falseFirst(a.Disk.Used() >= filling, b.Disk.Used() >= filling))
 		}
-		return cmp.Or(falseFirst(!a.holds(), !b.holds()), failures(a)-failures(b), cmp.Compare(b.Disk.Free, a.Disk.Free))
+		return cmp.Or(falseFirst(!a.holds(), !b.holds()), failed(a)-failed(b), s.failures.of(a.engine)-s.failures.of(b.engine), cmp.Compare(b.Disk.Free, a.Disk.Free))
 	})
 	seen := make(map[string]bool)
 	return slices.DeleteFunc(candidates, func(p placed) bool {
