@@ -66,21 +66,39 @@ func (a *answers) addTo(in risk.Input) risk.Input {
 
 // covers reports whether the answers know all images of a state, and the nodes on which they run.
 func (a *answers) covers(snap *api.Snapshot) bool {
-	for _, t := range snap.Tasks {
-		if holders, known := a.holders[t.Spec.Pin]; known && t.Status.State == api.TaskRunning && !slices.Contains(holders, t.NodeID) {
+	for r := range runningImages(snap) {
+		if holders, known := a.holders[r.image]; known && !slices.Contains(holders, r.node) {
 			return false
 		}
 	}
 	return maps.EqualFunc(a.holders, risk.PinnedImages(snap), func([]api.NodeID, bool) bool { return true })
 }
 
-// ask asks the nodes, and keeps their answers. A node that does not answer in time keeps the images that it had.
+// runningImage is an image with which a task runs on a node.
+type runningImage struct {
+	image api.ImagePin
+	node  api.NodeID
+}
+
+// runningImages leaves out the nodes that could not provide an image.
+func runningImages(snap *api.Snapshot) map[runningImage]bool {
+	running := map[runningImage]bool{}
+	for _, t := range snap.Tasks {
+		if n := snap.Nodes[t.NodeID]; t.Status.State == api.TaskRunning && n != nil && n.State == api.NodeReady && !n.Info.EngineSilent {
+			running[runningImage{t.Spec.Pin, n.ID}] = true
+		}
+	}
+	return running
+}
+
+// ask asks the nodes, and keeps their answers. A node that does not answer in time keeps the images that it had,
+// and has those of its tasks.
 func (f *Forecaster) ask(ctx context.Context, m *feature.Manager, timeout time.Duration) *answers {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout) // other callers get these answers too
 	defer cancel()
 	snap, before := m.Replica.Snapshot(), cmp.Or(f.answers.Load(), &answers{})
 	next := &answers{at: m.Now(), holders: map[api.ImagePin][]api.NodeID{}}
-	pins := risk.PinnedImages(snap)
+	pins, running := risk.PinnedImages(snap), runningImages(snap)
 	nodes := find.ReadyNodes(snap, func(n *api.Node) bool { return !n.Info.EngineSilent && len(pins) > 0 })
 	var calls sync.WaitGroup
 	calls.Go(func() { next.stores = f.Stores(ctx, m) })
@@ -89,7 +107,11 @@ func (f *Forecaster) ask(ctx context.Context, m *feature.Manager, timeout time.D
 	for pin := range pins {
 		var holders []api.NodeID
 		for _, a := range lists {
-			if a.Answer == nil && slices.Contains(before.holders[pin], a.Node) || a.Answer != nil && a.Answer.Find(pin.Keys()) != nil {
+			has := running[runningImage{pin, a.Node}] || slices.Contains(before.holders[pin], a.Node)
+			if a.Answer != nil {
+				has = a.Answer.Find(pin.Keys()) != nil
+			}
+			if has {
 				holders = append(holders, a.Node)
 			}
 		}
