@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/scheduler"
 )
 
 // PinnedImages returns the pins of the services' images.
@@ -55,9 +56,17 @@ func (l *loss) imageObstacle(svc *api.Service) (why, fix string) {
 	return "", ""
 }
 
-// questionOnRegistry returns the open question about a public image that only one node has, or "".
-func questionOnRegistry(in Input, image api.TaskSpec) string {
-	if holders, known := in.Holders[image.Pin]; !known || needsHolder(image) || len(holders) >= min(2, len(in.Snapshot.Nodes)) {
+// questionOnRegistry returns the open question about a public image that only one node has, or "". There is none if no
+// other node could run the service.
+func questionOnRegistry(in Input, svc *api.Service, image api.TaskSpec) string {
+	holders, known := in.Holders[image.Pin]
+	if !known || needsHolder(image) || len(holders) > 1 {
+		return ""
+	}
+	mayNeed := func(n *api.Node) bool {
+		return !slices.Contains(holders, n.ID) && scheduler.Incapable(in.Snapshot, n, []*api.Service{svc}) == ""
+	}
+	if !slices.ContainsFunc(api.Sorted(in.Snapshot.Nodes), mayNeed) {
 		return ""
 	}
 	return "whether the registry still provides " + image.Image + ": no second node has that image"

@@ -32,3 +32,11 @@ func TestImageOfARegistry(t *testing.T) {
 		})
 	}
 }
+
+// orch copies a registry's image only to a node that could run it. Nobody is asked about a copy that would be useless.
+func TestImageOfAServiceOnOneNode(t *testing.T) {
+	c := newCluster(t, 3, 0)
+	c.deploy("services: {web: {image: 'public:1', deploy: {placement: {constraints: [node.hostname==n1]}}}}")
+	c.Holders = map[api.ImagePin][]api.NodeID{{Digest: "sha256:pulled"}: {"n1"}}
+	compare(t, nil, c.forecast().Unknown)
+}

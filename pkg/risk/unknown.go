@@ -26,7 +26,7 @@ func openQuestions(in Input) (questions []api.OpenQuestion) {
 	shared, homes := in.Snapshot.SharedVolumes(), home.Read(in.Snapshot)
 	for _, svc := range usersServices(in.Snapshot) {
 		for _, image := range svc.Spec.Task.Images() {
-			add(svc.Stack, questionOnRegistry(in, image))
+			add(svc.Stack, questionOnRegistry(in, svc, image))
 		}
 		for i := range svc.Spec.Task.Mounts {
 			m := &svc.Spec.Task.Mounts[i]
