@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -38,6 +39,36 @@ func (p ImagePin) Runs(n *Node) bool { return p.Platform.Runs(n) && p.Platforms.
 // Keys returns the keys under which nodes list the image: see NodeImage. The zero pin has none.
 func (p ImagePin) Keys() []string {
 	return slices.DeleteFunc([]string{p.ID, p.Digest}, func(key string) bool { return key == "" })
+}
+
+// NamedPin is a pin with its image's repository. An engine finds a digest only in the repository that it is from.
+type NamedPin struct {
+	Repository string // in the short form, as engines list it
+	Pin        ImagePin
+}
+
+// NamedPin returns the pin of the task's own image.
+func (t *TaskSpec) NamedPin() NamedPin {
+	name, _, _ := strings.Cut(t.Image, "@")
+	if tag := strings.LastIndexByte(name, ':'); tag > strings.LastIndexByte(name, '/') {
+		name = name[:tag]
+	}
+	name = strings.TrimPrefix(strings.TrimPrefix(name, "index.docker.io/"), "docker.io/")
+	if official, is := strings.CutPrefix(name, "library/"); is && !strings.Contains(official, "/") {
+		name = official
+	}
+	return NamedPin{name, t.Pin}
+}
+
+// Keys returns the keys under which a task finds the image: its ID, and REPOSITORY@DIGEST. The zero pin has none.
+func (p NamedPin) Keys() (keys []string) {
+	if p.Pin.ID != "" {
+		keys = append(keys, p.Pin.ID)
+	}
+	if p.Pin.Digest != "" {
+		keys = append(keys, p.Repository+"@"+p.Pin.Digest)
+	}
+	return keys
 }
 
 // ErrImageNotHere is wrapped when a node lacks an image that is in no known registry.

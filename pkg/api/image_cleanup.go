@@ -2,6 +2,7 @@ package api
 
 import (
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -34,11 +35,18 @@ type NodeImages struct {
 	MaxAge time.Duration `json:"maxAge,omitempty"`
 }
 
-// Find returns the image with one of the keys, or nil.
+// Find returns the image with one of the keys, or nil. A node of 0.6.0 lists no repositories, so its digests count for any.
 func (l *NodeImages) Find(keys []string) *NodeImage {
+	var digests []string
+	for _, key := range keys {
+		if _, digest, has := strings.Cut(key, "@"); has {
+			digests = append(digests, digest)
+		}
+	}
+	hasRepository := func(key string) bool { return strings.Contains(key, "@") }
 	for i := range l.Images {
-		if l.Images[i].HasKey(keys) {
-			return &l.Images[i]
+		if image := &l.Images[i]; image.HasKey(keys) || image.HasKey(digests) && !slices.ContainsFunc(image.Keys, hasRepository) {
+			return image
 		}
 	}
 	return nil
@@ -47,7 +55,7 @@ func (l *NodeImages) Find(keys []string) *NodeImage {
 // NodeImage is an image in a Docker Engine.
 type NodeImage struct {
 	ID string `json:"id"` // the engine's
-	// Keys are the image's IDs, its digests in registries, and its tags in their short form.
+	// Keys are the image's IDs, its digests in registries, also as REPOSITORY@DIGEST, and its tags in their short form.
 	Keys []string `json:"keys"`
 	Size int64    `json:"size,omitempty"` // bytes, including layers that other images share
 	// Removable is set if orch has added the image, and no container, other image or user's tag depends on it.

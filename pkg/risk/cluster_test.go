@@ -98,6 +98,11 @@ func (c *cluster) deploy(files ...string) *compose.Project {
 	return project
 }
 
+// holders returns the fact that some nodes have the image of blog_web.
+func (c *cluster) holders(nodes ...api.NodeID) map[api.NamedPin][]api.NodeID {
+	return map[api.NamedPin][]api.NodeID{c.Snapshot.ServiceByName("blog_web").Spec.Task.NamedPin(): nodes}
+}
+
 func (c *cluster) editNode(id api.NodeID, edit func(*api.Node)) {
 	n := *c.Snapshot.Nodes[id]
 	edit(&n)

@@ -8,12 +8,12 @@ import (
 )
 
 // PinnedImages returns the pins of the services' images.
-func PinnedImages(snap *api.Snapshot) map[api.ImagePin]bool {
-	pins := map[api.ImagePin]bool{}
+func PinnedImages(snap *api.Snapshot) map[api.NamedPin]bool {
+	pins := map[api.NamedPin]bool{}
 	for _, svc := range snap.Services {
 		for _, image := range svc.Spec.Task.Images() {
 			if len(image.Pin.Keys()) > 0 {
-				pins[image.Pin] = true
+				pins[image.NamedPin()] = true
 			}
 		}
 	}
@@ -31,7 +31,7 @@ func (l *loss) missingImage(spec *api.TaskSpec, on *api.Node) *api.TaskSpec {
 		isSource := func(id api.NodeID) bool {
 			return l.survives(id) && (image.Pin.IsOfNoRegistry() || l.Snapshot.Nodes[id].Platform() == on.Platform())
 		}
-		if holders, known := l.Holders[image.Pin]; known && needsHolder(image) && !slices.ContainsFunc(holders, isSource) {
+		if holders, known := l.Holders[image.NamedPin()]; known && needsHolder(image) && !slices.ContainsFunc(holders, isSource) {
 			return &image
 		}
 	}
@@ -59,7 +59,7 @@ func (l *loss) imageObstacle(svc *api.Service) (why, fix string) {
 // questionOnRegistry returns the open question about a public image that only one node has, or "". There is none if no
 // other node could run the service.
 func questionOnRegistry(in Input, svc *api.Service, image api.TaskSpec) string {
-	holders, known := in.Holders[image.Pin]
+	holders, known := in.Holders[image.NamedPin()]
 	if !known || needsHolder(image) || len(holders) > 1 {
 		return ""
 	}

@@ -22,7 +22,7 @@ func TestImageOfARegistry(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := newCluster(t, 3, 0)
 			c.deploy("services: {web: {image: '" + tt.image + "'}}")
-			c.Holders = map[api.ImagePin][]api.NodeID{{Digest: "sha256:pulled"}: tt.holders}
+			c.Holders = c.holders(tt.holders...)
 			report := c.forecast()
 			outage := slices.ContainsFunc(report.Risks, func(r api.Risk) bool { return r.Kind == api.RiskOutage })
 			question := slices.ContainsFunc(report.Unknown, func(q api.OpenQuestion) bool { return strings.Contains(q.Text, tt.image) })
@@ -37,6 +37,6 @@ func TestImageOfARegistry(t *testing.T) {
 func TestImageOfAServiceOnOneNode(t *testing.T) {
 	c := newCluster(t, 3, 0)
 	c.deploy("services: {web: {image: 'public:1', deploy: {placement: {constraints: [node.hostname==n1]}}}}")
-	c.Holders = map[api.ImagePin][]api.NodeID{{Digest: "sha256:pulled"}: {"n1"}}
+	c.Holders = c.holders("n1")
 	compare(t, nil, c.forecast().Unknown)
 }

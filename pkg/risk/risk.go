@@ -46,7 +46,7 @@ type Facts struct {
 	// Voteless has the managers that are catching up. Silent has the nodes that do not report, but still have a lease.
 	Voteless, Silent []api.NodeID
 	// Holders has the nodes that have each of PinnedImages.
-	Holders   map[api.ImagePin][]api.NodeID
+	Holders   map[api.NamedPin][]api.NodeID
 	Addresses []api.AddressEntry
 	Stores    []Store
 	// FailingBackups has the mirrored volumes whose last attempt at a backup has failed.

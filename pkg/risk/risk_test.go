@@ -87,11 +87,11 @@ func TestForecast(t *testing.T) {
 			"any | fewer-replicas | blog_web runs 2 of 3 replicas: no suitable node: 1 not ready, 2 without 3072 MiB of memory to reserve | another node that suits it",
 		}},
 		"an image on one node": {
-			file: "services: {web: {image: 'built:1'}}", then: func(c *cluster) { c.Holders = map[api.ImagePin][]api.NodeID{{ID: "sha256:built"}: {"n1"}} },
+			file: "services: {web: {image: 'built:1'}}", then: func(c *cluster) { c.Holders = c.holders("n1") },
 			want: []string{"n1 | outage | blog_web stays down: no other node has its image built:1 | push the image to a registry, or load it on a second node"},
 		},
 		"an image on two nodes": {
-			file: "services: {web: {image: 'built:1'}}", then: func(c *cluster) { c.Holders = map[api.ImagePin][]api.NodeID{{ID: "sha256:built"}: {"n1", "n3"}} },
+			file: "services: {web: {image: 'built:1'}}", then: func(c *cluster) { c.Holders = c.holders("n1", "n3") },
 			want: []string{"n1 | restart | blog_web is down until it has started on n2 | a second replica"},
 		},
 		"one manager": {workers: 2, file: "services: {web: {image: web}}", want: []string{

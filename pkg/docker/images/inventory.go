@@ -115,7 +115,7 @@ func (i *Store) keysOf(inv *inventory) map[string][]string {
 		}
 		for _, ref := range refs {
 			_, digest, _ := strings.Cut(ref, "@")
-			keys = append(keys, digest)
+			keys = append(keys, digest, ref)
 		}
 		all[local] = slices.Compact(slices.Sorted(slices.Values(append(keys, img.RepoTags...))))
 	}

@@ -106,6 +106,13 @@ func TestRemovePulled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	for _, image := range []string{name, repository + "-promoted:1"} {
+		spec := &api.TaskSpec{Image: image, Pin: api.ImagePin{Digest: status.Digest}}
+		_, err := e.Local(ctx, spec)
+		if isListed := list.Find(spec.NamedPin().Keys()) != nil; isListed != (err == nil) {
+			t.Errorf("%s is listed: %t, but a task gets: %v", image, isListed, err)
+		}
+	}
 	own := slices.DeleteFunc(list.Images, func(i api.NodeImage) bool { return !i.Removable })
 	if len(own) != 1 || own[0].Name != repository || !slices.Contains(own[0].Keys, status.Digest) {
 		t.Fatalf("removable are %+v", own)

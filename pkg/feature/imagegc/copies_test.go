@@ -15,7 +15,7 @@ var noon = time.Date(2030, 1, 1, 12, 0, 0, 0, time.UTC)
 // copiesOf returns the planned copies, as "IMAGE to NODE".
 func copiesOf(s *survey) (copies []string) {
 	for _, c := range s.planCopies(noon) {
-		copies = append(copies, fmt.Sprintf("%s to %s", c.keys()[0], c.to.node.Hostname))
+		copies = append(copies, fmt.Sprintf("%s to %s", c.image.Pin.Keys()[0], c.to.node.Hostname))
 	}
 	return copies
 }
@@ -102,9 +102,9 @@ func TestCopyAfterAFailure(t *testing.T) {
 		failures failures
 		want     []string
 	}{
-		"another node": {failures{"b": {"d": later}}, []string{"d to c"}},
-		"a pause":      {failures{"b": {"d": later}, "c": {"d": later}}, nil},
-		"again":        {failures{"b": {"d": {count: 2}}, "c": {"d": {count: 1}}}, []string{"d to c"}},
+		"another node": {failures{"b": {"web@d": later}}, []string{"d to c"}},
+		"a pause":      {failures{"b": {"web@d": later}, "c": {"web@d": later}}, nil},
+		"again":        {failures{"b": {"web@d": {count: 2}}, "c": {"web@d": {count: 1}}}, []string{"d to c"}},
 	} {
 		s := surveyOfService([]*engine{node("a", inUse("d")), node("b"), node("c")}, nil)
 		s.failures = tt.failures
@@ -132,6 +132,18 @@ func TestLoginOfACopy(t *testing.T) {
 	for _, c := range s.planCopies(noon) {
 		if c.image.RegistryAuth != nil {
 			t.Errorf("%s gets the login of %s", c.to.node.Hostname, c.image.Image)
+		}
+	}
+}
+
+// An engine finds a digest only in the repository that it was pulled from.
+func TestCopyOfAPromotedImage(t *testing.T) {
+	in := func(repository string) api.NodeImage {
+		return api.NodeImage{ID: "id", Keys: []string{"id", "d", repository + "@d"}}
+	}
+	for repository, want := range map[string][]string{"web": nil, "staging/web": {"d to b"}} {
+		if diff := cmp.Diff(want, copiesOf(surveyOfService([]*engine{node("a", in("web")), node("b", in(repository))}, nil))); diff != "" {
+			t.Errorf("b has it from %s (-want +got):\n%s", repository, diff)
 		}
 	}
 }

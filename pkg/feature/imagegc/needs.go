@@ -87,7 +87,7 @@ type need struct {
 }
 
 func (n need) keys() []string {
-	if keys := n.image.Pin.Keys(); len(keys) > 0 {
+	if keys := n.image.NamedPin().Keys(); len(keys) > 0 {
 		return keys
 	}
 	return append(keysOfName(n.image.Image), n.image.Image)

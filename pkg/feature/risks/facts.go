@@ -54,7 +54,7 @@ func awaitSignsOfLife(ctx context.Context, m *feature.Manager) {
 // answers are the facts that a manager has to ask the nodes for. They do not change after ask has returned them.
 type answers struct {
 	at         time.Time
-	holders    map[api.ImagePin][]api.NodeID
+	holders    map[api.NamedPin][]api.NodeID
 	stores     []risk.Store
 	unanswered []string
 }
@@ -76,7 +76,7 @@ func (a *answers) covers(snap *api.Snapshot) bool {
 
 // runningImage is an image with which a task runs on a node.
 type runningImage struct {
-	image api.ImagePin
+	image api.NamedPin
 	node  api.NodeID
 }
 
@@ -85,7 +85,7 @@ func runningImages(snap *api.Snapshot) map[runningImage]bool {
 	running := map[runningImage]bool{}
 	for _, t := range snap.Tasks {
 		if n := snap.Nodes[t.NodeID]; t.Status.State == api.TaskRunning && n != nil && n.State == api.NodeReady && !n.Info.EngineSilent {
-			running[runningImage{t.Spec.Pin, n.ID}] = true
+			running[runningImage{t.Spec.NamedPin(), n.ID}] = true
 		}
 	}
 	return running
@@ -97,7 +97,7 @@ func (f *Forecaster) ask(ctx context.Context, m *feature.Manager, timeout time.D
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout) // other callers get these answers too
 	defer cancel()
 	snap, before := m.Replica.Snapshot(), cmp.Or(f.answers.Load(), &answers{})
-	next := &answers{at: m.Now(), holders: map[api.ImagePin][]api.NodeID{}}
+	next := &answers{at: m.Now(), holders: map[api.NamedPin][]api.NodeID{}}
 	pins, running := risk.PinnedImages(snap), runningImages(snap)
 	nodes := find.ReadyNodes(snap, func(n *api.Node) bool { return !n.Info.EngineSilent && len(pins) > 0 })
 	var calls sync.WaitGroup
