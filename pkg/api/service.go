@@ -294,7 +294,7 @@ type TaskSpec struct {
 	Image string `json:"image"`
 	// Pin identifies the content of Image at deploy.
 	Pin ImagePin `json:"pin,omitzero"`
-	// RegistryAuth is for pulling Image. Only managers and nodes that run the task receive it; no
+	// RegistryAuth is for pulling Image. Only managers and nodes that could run the task receive it; no
 	// command shows it.
 	RegistryAuth *RegistryAuth `json:"registryAuth,omitempty"`
 
