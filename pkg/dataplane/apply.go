@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -30,10 +31,17 @@ func (d *Dataplane) Apply(ctx context.Context, plan api.NetworkPlan) error {
 	return nil
 }
 
+// LimitMTU makes the next Apply send no larger packets than mtu, even if the uplink's device allows them.
+func (d *Dataplane) LimitMTU(mtu int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.mtuLimit = mtu
+}
+
 func (d *Dataplane) apply(ctx context.Context, plan api.NetworkPlan) error {
 	mtu, err := mtu(d.uplink)
 	if err == nil {
-		d.mtu = mtu
+		d.mtu = min(mtu, cmp.Or(d.mtuLimit, mtu))
 	} else if !errors.Is(err, unix.ENODEV) { // without the uplink, traffic inside the node goes on
 		return fmt.Errorf("look up uplink: %w", err)
 	}

@@ -115,6 +115,7 @@ type Dataplane struct {
 
 	mu        sync.Mutex
 	mtu       int              // of the uplink, last known
+	mtuLimit  int              // see LimitMTU; 0: none
 	have      *state           // content of the maps; nil until it is read
 	last      *api.NetworkPlan // the plan of have; nil if unknown
 	services  serviceNames     // nil if unknown

@@ -285,7 +285,10 @@ func (m *member) openAgent() error {
 }
 
 // followMTU fits the data plane and the tunnels to a new MTU of the uplink.
-func (m *member) followMTU(int) { m.agent.ApplyAgain() }
+func (m *member) followMTU(mtu int) {
+	m.network.LimitMTU(mtu)
+	m.agent.ApplyAgain()
+}
 
 // gossipPeers returns the gossip addresses of all known nodes but this one.
 func (m *member) gossipPeers() []string {

@@ -77,6 +77,16 @@ func TestToolDhclient(t *testing.T) {
 	m.leases(t, restart)
 }
 
+// As a service, dhcpcd configures all devices.
+func TestToolDhcpcd(t *testing.T) {
+	const start = "start dhcpcd dhcpcd --nobackground --nodev"
+	m := newManagedNode(t)
+	m.underLoad(t, "start", absenceGrace, func(t *testing.T) { m.node.run(t, "ip -4 address flush eth0\n"+start) })
+	m.step(t, "restart", "stop dhcpcd\n"+start)
+	m.step(t, "rebind", "dhcpcd --rebind")
+	m.leases(t, "dhcpcd --rebind")
+}
+
 // managedNode is the worker n2 of a lab. The lab's client is its DHCP server.
 type managedNode struct {
 	*cluster
