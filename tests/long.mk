@@ -112,8 +112,8 @@ test-tools: go ## Ansible, OpenTofu and the other tools of Swarm, against orch a
 test-windows: deps ## the command line for Windows, under Wine, against a lab (root)
 	ORCH_WINDOWS=1 $(LONG_TEST) ./tests/e2e -run '^TestWindows$$' -count=1 -timeout 40m -v
 
-ENGINES = TestEveryEngine|TestNewestSwarm|TestNewestWithRegistries|TestNFTablesBackend
-test-engines: deps build ## pkg/docker, image copies and the demo on Docker Engines 20.10 to 29, with both image stores; orch migrate, the Swarm judge, registries and the nftables backend on 29 (root)
+ENGINES = TestEveryEngine|TestNewestSwarm|TestLabsOnNewest|TestNFTablesBackend
+test-engines: deps build ## pkg/docker, image copies and the demo on Docker Engines 20.10 to 29, with both image stores; orch migrate, the Swarm judge, registries, subpaths and the nftables backend on 29 (root)
 	ORCH_EVERY_ENGINE=1 $(LONG_TEST) ./tests/engines -run '$(ENGINES)' -count=1 -timeout 5h -v $(TEST_FLAGS)
 
 test-restics: deps ## backups with the restic of Debian 12, 13 and testing, of Ubuntu 24.04, and with the programs in ORCH_RESTICS=PATH:PATH (root)

@@ -32,7 +32,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [windows, restics, uutils, kernels-old, kernels-new, kernels-arm, kernels-nobtf, engines-old, engines-new, engines-swarm, engines-registries, engines-nftables,
+        part: [windows, restics, uutils, kernels-old, kernels-new, kernels-arm, kernels-nobtf, engines-old, engines-new, engines-swarm, engines-labs, engines-nftables,
           gate-memory, gate-failures, story, story-upgrade,
           hosts-readme, hosts-by-hand, hosts-upgrade, hosts-failures, hosts-mirrors, hosts-patch-night, hosts-small, hosts-arm]
     runs-on: ubuntu-24.04

@@ -173,12 +173,12 @@ func TestEveryEngine(t *testing.T) {
 	}
 }
 
-// The labs with a registry pass on the newest engine. Only engines from 25 on wait for a blocked Docker Hub.
-func TestNewestWithRegistries(t *testing.T) {
+// These labs show more on the newest engine: older ones neither wait for a blocked Docker Hub, nor have subpaths.
+func TestLabsOnNewest(t *testing.T) {
 	if os.Getenv(everyEngine) == "" {
 		t.Skip("run make test-engines")
 	}
-	tests := []string{"TestExpiredToken", "TestRegistryLookups", "TestRegistryMirror"}
+	tests := []string{"TestExpiredToken", "TestRegistryLookups", "TestRegistryMirror", "TestNestedDirs"}
 	out := command(t, build(t, newest), append(newest, "--", "go", "test", "-count=1", "-v", "../e2e", "-run", strings.Join(tests, "|"))...)
 	for _, test := range tests {
 		if !strings.Contains(out, "--- PASS: "+test+" ") {

@@ -77,7 +77,7 @@ var release = []part{
 	{"engines-old", "test-engines ENGINES=TestEveryEngine TEST_FLAGS=-skip=TestEveryEngine/forky"},
 	{"engines-new", "test-engines ENGINES=TestEveryEngine/forky"},
 	{"engines-swarm", "test-engines ENGINES=TestNewestSwarm"},
-	{"engines-registries", "test-engines ENGINES=TestNewestWithRegistries"},
+	{"engines-labs", "test-engines ENGINES=TestLabsOnNewest"},
 	{"engines-nftables", "test-engines ENGINES=TestNFTablesBackend"},
 	{"gate-memory", "test-mirror-gate GATE_FLAGS=-parts=memory,reboot"},
 	{"gate-failures", "test-mirror-gate GATE_FLAGS=-parts=silence,disk,shutdown"},
