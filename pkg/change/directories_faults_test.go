@@ -316,6 +316,13 @@ func TestAnotherVolumeAfterAFailedCopy(t *testing.T) {
 	}
 }
 
+func TestCopyOnANodeThatTheNewConstraintsExclude(t *testing.T) {
+	d := newDisks(t)
+	d.do(d.stack(mounting("a", "./d:/data")))
+	d.refuses(d.stack(mounting("a", "one:/data", on("n2"))), "the constraints of service shop_a exclude that node")
+	d.runsOn("a.1 n1")
+}
+
 func TestCopyStopsAnotherStack(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	project, err := compose.Load(t.Context(), "admin", []compose.Source{{Name: "compose.yaml", Content: []byte("services: {" + withMounts("files", "/srv:/srv", onN2) + "}")}}, compose.Options{WorkingDir: "/opt"})

@@ -25,6 +25,9 @@ func (p *Plan) planImports() error {
 		if !p.mayFill(v) {
 			continue
 		}
+		if err := p.checkReach(v); err != nil {
+			return err
+		}
 		v.ID = p.in.NewID()
 		v.Services = append(v.Services, otherWriters(p.after, v)...)
 		changes, err := volume.PlanImport(p.after, v)
@@ -38,6 +41,20 @@ func (p *Plan) planImports() error {
 		}
 	}
 	return p.findStaleFiles(changed)
+}
+
+// checkReach refuses an import whose node a service of the volume may not run on. Its tasks would stop for the copy,
+// and then wait for ever.
+func (p *Plan) checkReach(v *api.VolumeImport) error {
+	node := p.after.Nodes[v.Node]
+	for _, id := range v.Services {
+		svc := p.after.Services[id]
+		if node != nil && v.IsMountedBy(&svc.Spec.Task) && !find.Suits(&svc.Spec.Placement, node) {
+			return api.Errorf(api.CodeConflict, "volume %s would get a copy of %s, but the constraints of service %s exclude that node: "+
+				"deploy the volume without those constraints first, and then run `orch volume move %[1]s --node NODE`", v.Volume, v.From(), svc.Spec.Name)
+		}
+	}
+	return nil
 }
 
 // mayFill reports whether an import's volume is still to be filled. If no node can tell whether it has files, the
