@@ -32,7 +32,7 @@ type record struct {
 	provider  challenge.Provider
 }
 
-// errHTTPFirst: the record would hide the name's addresses for a while, and HTTP can probably validate the name.
+// errHTTPFirst: see place.prefersHTTP.
 var errHTTPFirst = errors.New("validation by HTTP comes first")
 
 // publish creates the record for an authorization. The caller has to call remove.
@@ -47,17 +47,16 @@ func (m *Manager) publish(ctx context.Context, job *attempt, authz *acme.Authori
 	}
 	settings := certs.Settings(m.State.Snapshot())
 	places := m.places(ctx, &settings, c.Identifier.Value)
-	if places[0].hides && !authz.Wildcard && m.mayValidateByHTTP(ctx, job, authz) {
+	if places[0].prefersHTTP(job.State.Refusals) && !authz.Wildcard && m.mayValidateByHTTP(ctx, job, authz) {
 		return nil, errHTTPFirst
 	}
 	job.doubt = places[0].zone.doubt
 	return present(ctx, provider, &c, places)
 }
 
-// mayValidateByHTTP reports whether nothing speaks against the HTTP challenge. Only the authority's refusal shows that
-// port 80 is closed to the outside.
+// mayValidateByHTTP reports whether nothing speaks against the HTTP challenge.
 func (m *Manager) mayValidateByHTTP(ctx context.Context, job *attempt, authz *acme.Authorization) bool {
-	if _, err := offered(authz, acme.ChallengeTypeHTTP01); err != nil || job.State.Refusals > 0 {
+	if _, err := offered(authz, acme.ChallengeTypeHTTP01); err != nil {
 		return false
 	}
 	if err := m.prepare(ctx, job); err != nil {

@@ -81,6 +81,21 @@ func TestHiddenDelegation(t *testing.T) {
 	}
 }
 
+// Without port 53, the leader cannot tell that another provider has the name's zone. The record in the parent zone is of no use.
+func TestSubzoneAtAnotherProvider(t *testing.T) {
+	t.Parallel()
+	subzone := []string{"lan.example.com. SOA", wiki + ". A 127.0.0.1"}
+	n := newWorld(t).newInternet(dnsSetup{blocked: true, anycast: true, public: subzone})
+	n.route(api.HTTPRoute{Host: wiki})
+	n.lead()
+	state := n.passUntil(wiki, propagation, hasResult)
+	n.pass(state.RetryAt.Sub(n.now()) + time.Second)
+	state = n.passUntil(wiki, propagation, func(s *api.CertificateState) bool { return hasCertificate(s) || s.Failures > 1 })
+	if !hasCertificate(&state) {
+		t.Errorf("the second attempt: %s", state.Problem)
+	}
+}
+
 // A record below a name takes that name out of a wildcard's reach. So DNS validates it only if HTTP cannot.
 func TestNameFromWildcard(t *testing.T) {
 	t.Parallel()

@@ -28,6 +28,15 @@ type place struct {
 	hides bool
 }
 
+// prefersHTTP reports whether the HTTP challenge gets the attempt after so many refusals. Only the authority's refusal
+// shows that port 80 is closed to the outside, or that the leader has guessed a zone wrong. The challenges then take turns.
+func (p place) prefersHTTP(refusals int) bool {
+	if p.hides {
+		return refusals == 0
+	}
+	return p.zone.doubt != nil && refusals%2 == 1
+}
+
 // places returns the places for the record of a domain's challenge, the best one first. It returns at least one.
 //
 // An alias of _acme-challenge delegates the challenge to its target. A wildcard alias, such as *.example.com to a
