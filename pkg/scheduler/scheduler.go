@@ -161,7 +161,7 @@ func held(changes []api.Change, t *api.Task, why string, writer api.TaskID) []ap
 type planner struct {
 	*index
 	now       time.Time
-	imageless map[image]map[int]bool // nodes that could not get an image recently
+	imageless map[image]map[int]*api.Task // by node: a task that could not get the image recently
 	unmet     map[api.Constraint]*verdict
 	shared    api.SharedVolumes
 	newest    map[api.ServiceID]map[api.SlotKey]*api.Task // see lastPlaced
@@ -181,7 +181,7 @@ func imageOf(spec *api.TaskSpec) image { return image{spec.Image, spec.Pin.ID, s
 
 func newPlanner(x *index, now time.Time) *planner {
 	p := &planner{
-		index: x, now: now, imageless: map[image]map[int]bool{}, unmet: map[api.Constraint]*verdict{},
+		index: x, now: now, imageless: map[image]map[int]*api.Task{}, unmet: map[api.Constraint]*verdict{},
 		shared: x.snap.SharedVolumes(), newest: map[api.ServiceID]map[api.SlotKey]*api.Task{}, held: map[api.TaskID]hold{},
 		awaited: map[slotID]*api.Node{},
 	}
@@ -194,13 +194,13 @@ func newPlanner(x *index, now time.Time) *planner {
 			p.unclaimed = append(p.unclaimed, t)
 		}
 	}
-	for _, t := range x.noImage {
+	for _, t := range api.Sorted(x.noImage) {
 		if p.lately(t.EndedAt, imageMemory) {
 			missing := imageOf(&t.Spec)
 			if p.imageless[missing] == nil {
-				p.imageless[missing] = map[int]bool{}
+				p.imageless[missing] = map[int]*api.Task{}
 			}
-			p.imageless[missing][x.position[t.NodeID]] = true
+			p.imageless[missing][x.position[t.NodeID]] = t
 		}
 	}
 	return p

@@ -298,6 +298,13 @@ func TestPlanFilters(t *testing.T) {
 		{"the only node could not get the image",
 			newCluster("a").service("web", nil).task("1", "web", 1, "a", noImage(time.Second)).task("2", "web", 1, "", nil),
 			map[string]string{"2": "no suitable node: 1 could not get the image  a moment ago"}},
+		{"the only node says why it could not get the image",
+			newCluster("a").service("web", nil).task("2", "web", 1, "", nil).
+				task("1", "web", 1, "a", func(t *api.Task) {
+					noImage(time.Second)(t)
+					t.Status.Message = "pull image r:5000/web: x509: unknown authority"
+				}),
+			map[string]string{"2": "no suitable node: 1 could not get the image  a moment ago (x509: unknown authority)"}},
 		{"the only node could not get the image, which was then built again",
 			newCluster("a").service("web", nil).task("1", "web", 1, "a", func(t *api.Task) { noImage(time.Second)(t); t.Spec.Pin.ID = "sha256:lost" }).
 				task("2", "web", 1, "", nil),
