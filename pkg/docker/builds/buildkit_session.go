@@ -79,7 +79,7 @@ func (l registryLogins) Register(server *grpc.Server) { auth.RegisterAuthServer(
 // Credentials returns the credentials for a registry, or empty ones.
 func (registryLogins) Credentials(_ context.Context, req *auth.CredentialsRequest) (*auth.CredentialsResponse, error) {
 	host := req.Host
-	if host == "registry-1.docker.io" { // Docker Hub's server, whose login has the hub's name
+	if host == images.HubServer { // its login has the hub's name
 		host = "docker.io"
 	}
 	login, err := images.StoredLogin(host)
