@@ -18,8 +18,7 @@ const progressInterval = 2 * time.Second
 // ensureImage gets a task's image: the node has it, or copies it from another node, or pulls it
 // from the registry.
 func (r *taskRunner) ensureImage(ctx context.Context, t *api.Task) error {
-	pin := t.Spec.Pin
-	if pin.Digest != "" {
+	if t.Spec.Pin.Digest != "" {
 		if err := r.hasImage(ctx, t); !errors.Is(err, api.ErrImageNotHere) {
 			return err
 		}
@@ -28,6 +27,20 @@ func (r *taskRunner) ensureImage(ctx context.Context, t *api.Task) error {
 			return nil
 		}
 	}
+	err := r.pullOrCopy(ctx, t)
+	for attempt := 1; errors.Is(err, api.ErrPullStalled) && attempt < pullAttempts; attempt++ {
+		r.report(api.TaskStatus{State: api.TaskPreparing, Message: "pulling its image again, because the download has stalled"})
+		err = r.pullOrCopy(ctx, t)
+	}
+	return err
+}
+
+// pullAttempts limits the pulls of one task that stall. Together they take about eight minutes.
+const pullAttempts = 4
+
+// pullOrCopy pulls a task's image. If that fails, it copies the image from any node.
+func (r *taskRunner) pullOrCopy(ctx context.Context, t *api.Task) error {
+	pin := t.Spec.Pin
 	err := r.agent.Runtime.EnsureImage(ctx, &t.Spec)
 	if err == nil || ctx.Err() != nil || errors.Is(err, api.ErrRuntimeUnavailable) || pin.ID+pin.Digest == "" {
 		return err

@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -78,6 +79,28 @@ func TestRegistryImageIsCopied(t *testing.T) {
 		t.Error(err)
 	}
 	f.check(t, map[string]int{"lookup": 1, "pull amd64": 1, "pull arm64": 3}, f.nodes...)
+}
+
+// The service's only node fails to pull. A manager pulls for it, and a stalled pull begins again.
+func TestOnlyNodeCannotPull(t *testing.T) {
+	for name, tt := range map[string]struct {
+		err     error
+		manager string // its architecture
+	}{
+		"an unknown CA":  {errors.New("x509: certificate signed by unknown authority"), "amd64"},
+		"a stalled pull": {api.ErrPullStalled, "arm64"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := newFleet(t, "linux/amd64", tt.manager, "amd64")
+			f.deploy(t, 1, api.Constraint{Key: "node.role", Op: api.OpEqual, Value: "worker"})
+			f.nodes[1].engine.fails.Store(&tt.err)
+			if err := f.get(t.Context(), f.nodes[1]); err != nil {
+				t.Error(err)
+			}
+			f.check(t, map[string]int{"lookup": 1, "pull amd64": 1}, f.nodes[1])
+		})
+	}
 }
 
 // Others wait for a pull only until its turn has ended.

@@ -61,7 +61,8 @@ type engine struct {
 	ImageStore
 	registry *registry
 	arch     string
-	hangs    atomic.Bool // its pulls do
+	hangs    atomic.Bool           // its pulls do
+	fails    atomic.Pointer[error] // its next pull does
 	pulling  atomic.Bool
 	ids      sync.Map // of its images
 	byDigest atomic.Pointer[string]
@@ -90,6 +91,9 @@ func (e *engine) FindImage(context.Context, *api.TaskSpec) error {
 func (e *engine) EnsureImage(ctx context.Context, spec *api.TaskSpec) error {
 	if e.FindImage(ctx, spec) == nil {
 		return nil
+	}
+	if err := e.fails.Swap(nil); err != nil {
+		return *err
 	}
 	if e.hangs.Load() {
 		e.pulling.Store(true)
@@ -220,6 +224,9 @@ func (f *fleet) run(t *testing.T) {
 			mux.HandlePrefix("/orch.cluster/", f.Server)
 		}
 		ServeImages(mux, func(context.Context) (ImageStore, error) { return n.engine, nil }, time.Now)
+		rpc.Serve(mux, feature.CallFetchImage, func(ctx context.Context, req *feature.FetchImage) (*feature.FetchedImage, error) {
+			return &feature.FetchedImage{}, n.engine.EnsureImage(ctx, &api.TaskSpec{Image: req.Image, Pin: req.Pin})
+		})
 		ctx, cancel := context.WithCancel(t.Context())
 		n.die = cancel
 		running.Go(func() { rpc.NewServer(mux, n.sec, log).ServePeers(ctx, n.listener, layer.Deliver) })

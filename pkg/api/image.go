@@ -74,6 +74,9 @@ func (p NamedPin) Keys() (keys []string) {
 // ErrImageNotHere is wrapped when a node lacks an image that is in no known registry.
 var ErrImageNotHere = errors.New("the image is not on this node")
 
+// ErrPullStalled is wrapped when a pull was ended because it hung. Another attempt may succeed.
+var ErrPullStalled = errors.New("the download has made no progress")
+
 // ImageStatus says whether a node can run an image.
 type ImageStatus struct {
 	Present  bool     // in the engine

@@ -76,10 +76,10 @@ func imageOwner(req *api.DeployRequest, spec *api.ServiceSpec) *api.ServiceSpec 
 }
 
 // askedImage returns the image of a task that its node asks for by name.
-func askedImage(t *api.Task, name string) (string, api.ImagePin) {
+func askedImage(t *api.Task, name string) api.TaskSpec {
 	for _, c := range t.Spec.Lifecycle().PreStart {
 		if t.Fetch == nil && c.Image != "" && c.Image == name && name != t.Spec.Image {
-			return c.Image, c.Pin
+			return t.Spec.InitImage(&c)
 		}
 	}
 	return neededImage(t)

@@ -4,12 +4,9 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/find"
-	"github.com/orch-dev/orch/pkg/rpc"
 )
 
 // addPlatforms adds the platforms of a registry's image to the pin. nodes are those of the cluster.
@@ -42,9 +39,6 @@ func (l *imageLookup) addPlatforms(nodes []*api.Node, ask func(image string) []i
 	}
 }
 
-// revealTimeout limits the pull that reveals a platform. After it, the platform stays unknown.
-const revealTimeout = 15 * time.Minute
-
 // revealPlatform returns the platform of an image with a plain OCI manifest, which engines tell only once they have the
 // image. If no node has it, one pulls it. That node may run the image, and the others copy it from there.
 // A lookup that must change nothing pulls nothing.
@@ -61,11 +55,8 @@ func (s *Server) revealPlatform(ctx context.Context, l *imageLookup) api.Platfor
 	if platform := onNodes(); platform != "" || l.tolerant {
 		return platform
 	}
-	limited, cancel := context.WithTimeout(ctx, revealTimeout)
-	defer cancel()
 	for _, n := range l.pullers() {
-		res, err := rpc.Do(limited, s.Peers.Node(n), feature.CallFetchImage, &feature.FetchImage{Image: l.image, Pin: l.pin, Pull: true, Auth: l.auth})
-		if err == nil && res.Lacks == "" {
+		if s.pullOn(ctx, n, &api.TaskSpec{Image: l.image, Pin: l.pin, RegistryAuth: l.auth}) {
 			return onNodes()
 		}
 	}

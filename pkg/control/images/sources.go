@@ -8,6 +8,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/rpc"
 )
 
 // sourceTimeout bounds the search for a source before a pull. A node that hangs delays each search that long.
@@ -24,15 +25,15 @@ func (s *Server) ImageSources(ctx context.Context, req *api.ImageSourcesRequest)
 	if task == nil || caller == nil || task.NodeID != req.Node {
 		return nil, api.Errorf(api.CodeNotFound, "node %s has no task %s", req.Node, req.Task)
 	}
-	image, pin := askedImage(task, req.Image)
-	if req.Digest != "" && req.Digest != pin.Digest {
-		return nil, api.Errorf(api.CodeNotFound, "task %s no longer needs image %s", req.Task, atDigest(image, req.Digest))
+	spec := askedImage(task, req.Image)
+	if req.Digest != "" && req.Digest != spec.Pin.Digest {
+		return nil, api.Errorf(api.CodeNotFound, "task %s no longer needs image %s", req.Task, atDigest(spec.Image, req.Digest))
 	}
-	pin.Digest = req.Digest // without it, nodes are asked only for the ID
-	if pin.ID == "" && pin.Digest == "" {
-		return nil, api.Errorf(api.CodeNotFound, "no node had image %s when it was deployed", image)
+	spec.Pin.Digest = req.Digest // without it, nodes are asked only for the ID
+	if len(spec.Pin.Keys()) == 0 {
+		return nil, api.Errorf(api.CodeNotFound, "no node had image %s when it was deployed", spec.Image)
 	}
-	return s.SourcesFor(ctx, caller, &api.TaskSpec{Image: image, Pin: pin}, req.PullFailed), nil
+	return s.SourcesFor(ctx, caller, &spec, req.PullFailed), nil
 }
 
 // SourcesFor returns the nodes from which a node may copy the image of a spec, and has them grant it access.
@@ -44,7 +45,7 @@ func (s *Server) SourcesFor(ctx context.Context, to *api.Node, spec *api.TaskSpe
 		if !pullFailed {
 			return s.sourcesBeforePull(ctx, key, search)
 		}
-		if sources := s.sourcesAfterPull(ctx, key, search); len(sources.Nodes) > 0 || pin.ID == "" {
+		if sources := s.sourcesAfterPull(ctx, key, search, spec); len(sources.Nodes) > 0 || pin.ID == "" {
 			return sources
 		}
 	}
@@ -57,11 +58,11 @@ func (s *Server) SourcesFor(ctx context.Context, to *api.Node, spec *api.TaskSpe
 }
 
 // neededImage returns the image that a task's node has to get.
-func neededImage(t *api.Task) (string, api.ImagePin) {
+func neededImage(t *api.Task) api.TaskSpec {
 	if t.Fetch != nil { // the task runs, and prefetches the image of the next one
-		return t.Fetch.Image, t.Fetch.Pin
+		return api.TaskSpec{Image: t.Fetch.Image, Pin: t.Fetch.Pin, RegistryAuth: t.Fetch.RegistryAuth}
 	}
-	return t.Spec.Image, t.Spec.Pin
+	return api.TaskSpec{Image: t.Spec.Image, Pin: t.Spec.Pin, RegistryAuth: t.Spec.RegistryAuth}
 }
 
 // sourcesBeforePull tells a node to copy a registry's image, to wait for another node's pull, or to pull.
@@ -85,7 +86,8 @@ func (s *Server) sourcesBeforePull(ctx context.Context, key pullKey, search *ima
 }
 
 // sourcesAfterPull ends the turn of a node whose pull has failed, and returns any nodes that have the image.
-func (s *Server) sourcesAfterPull(ctx context.Context, key pullKey, search *imageSearch) *api.ImageSources {
+// If none has it, the managers try to pull it: the node may lack the way to the registry, or the certificate of its CA.
+func (s *Server) sourcesAfterPull(ctx context.Context, key pullKey, search *imageSearch, spec *api.TaskSpec) *api.ImageSources {
 	s.pulls.update(key, s.Now(), func(turns []pullTurn) []pullTurn {
 		for i := range turns {
 			turns[i].failed = turns[i].failed || turns[i].node.ID == search.caller.ID
@@ -93,7 +95,39 @@ func (s *Server) sourcesAfterPull(ctx context.Context, key pullKey, search *imag
 		return turns
 	})
 	search.answers = s.askPlatform(ctx, key, search.caller, imageTimeout, find.AnyNode)
+	if len(search.holders()) == 0 && s.pullOnManager(ctx, key, search, spec) {
+		search.answers = s.askPlatform(ctx, key, search.caller, imageTimeout, find.IsManager)
+	}
 	return search.sources(search.trustedID(1))
+}
+
+// pullOnManager has one manager after the other pull an image, and reports whether one has. A failure counts as a lost
+// turn, so that manager is not asked again while the turns are remembered.
+func (s *Server) pullOnManager(ctx context.Context, key pullKey, search *imageSearch, spec *api.TaskSpec) bool {
+	for _, a := range search.answers {
+		hasFailed := func(t pullTurn) bool { return t.node.ID == a.node.ID && t.failed }
+		if !find.IsManager(a.node) || a.isSilent() || slices.ContainsFunc(s.pulls.update(key, s.Now(), slices.Clone), hasFailed) {
+			continue
+		}
+		if s.pullOn(ctx, a.node, spec) {
+			return true
+		}
+		s.pulls.update(key, s.Now(), func(turns []pullTurn) []pullTurn {
+			return append(turns, pullTurn{node: a.node, since: s.Now(), failed: true})
+		})
+	}
+	return false
+}
+
+// pullTimeout limits a pull that a manager waits for.
+const pullTimeout = 15 * time.Minute
+
+// pullOn has a node pull an image, and reports whether it has the image now.
+func (s *Server) pullOn(ctx context.Context, n *api.Node, spec *api.TaskSpec) bool {
+	ctx, cancel := context.WithTimeout(ctx, pullTimeout)
+	defer cancel()
+	res, err := rpc.Do(ctx, s.Peers.Node(n), feature.CallFetchImage, &feature.FetchImage{Image: spec.Image, Pin: spec.Pin, Pull: true, Auth: spec.RegistryAuth})
+	return err == nil && res.Lacks == ""
 }
 
 // askPlatform asks the other matching nodes of the caller's platform for an image, and has them grant it to the caller.
@@ -113,7 +147,7 @@ func managerInNeed(snap *api.Snapshot, key pullKey) *api.Node {
 			continue
 		}
 		needs := t.Status.State.Before(api.TaskStarting) || t.Fetch != nil && t.Status.Fetched != t.Fetch.Round
-		if image, pin := neededImage(t); needs && atDigest(image, pin.Digest) == key.image {
+		if spec := neededImage(t); needs && atDigest(spec.Image, spec.Pin.Digest) == key.image {
 			return n
 		}
 	}

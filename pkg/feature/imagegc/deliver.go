@@ -21,7 +21,7 @@ const (
 // Deliver gives a node an image that no task needs there yet. It returns why the node still lacks the image, or "".
 // It fails if the node does not answer. Only the leader may call it. The request's Pull and From are ignored.
 func Deliver(ctx context.Context, m *feature.Manager, to *api.Node, image feature.FetchImage) (lacks string, _ error) {
-	spec := &api.TaskSpec{Image: image.Image, Pin: image.Pin}
+	spec := &api.TaskSpec{Image: image.Image, Pin: image.Pin, RegistryAuth: image.Auth}
 	return delivery{
 		sources: func(ctx context.Context, pullFailed bool) *api.ImageSources {
 			return m.ImageSources(ctx, to, spec, pullFailed)
