@@ -12,7 +12,7 @@
 //	place.go      where such a record goes: aliases and wildcards
 //	zone.go       a name's zone and name servers, as the authority sees them
 //	query.go      DNS queries
-//	providers.go  the DNS providers; rfc2136.go has orch's own
+//	providers.go  the DNS providers; rfc2136.go has orch's own, and credentials.go reads their secrets
 //	lego.go       tells lego's providers a record's place
 //	renewal.go    asks the authority when to renew
 package acme

@@ -184,7 +184,7 @@ func TestBrokenDNSAccount(t *testing.T) {
 	w.writeZone("{}")
 	w.route(api.HTTPRoute{Host: host})
 	w.lead()
-	w.await(host, "both problems", hasProblem("nameserver is missing; validation by HTTP fails too"))
+	w.await(host, "both problems", hasProblem("Nameserver is missing; write a JSON object with Nameserver, TSIGKey, TSIGSecret, TSIGAlgorithm; validation by HTTP fails too"))
 	w.deaf.Store(false)
 	w.pass(2 * time.Minute)
 	w.await(host, "a certificate", hasCertificate)

@@ -1,9 +1,9 @@
 package acme
 
 import (
-	"bytes"
-	"encoding/json"
+	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -22,33 +22,49 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// maker makes a DNS provider from its credentials: the fields of its configuration, as JSON.
-type maker func(credentials []byte) (challenge.Provider, error)
-
-func provider[C any, P challenge.Provider](defaults func() *C, create func(*C) (P, error)) maker {
-	return func(credentials []byte) (challenge.Provider, error) {
-		config := defaults()
-		decoder := json.NewDecoder(bytes.NewReader(credentials))
-		decoder.DisallowUnknownFields()
-		if err := decoder.Decode(config); err != nil {
-			return nil, err
+// providers has a maker for each name in api.DNSProviders. The checks also accept lego's other ways to log in.
+var providers = map[string]maker{
+	"cloudflare": provider(cloudflare.NewDefaultConfig, cloudflare.NewDNSProviderConfig, "AuthToken", func(c *cloudflare.Config) error {
+		if c.AuthEmail != "" && c.AuthKey != "" {
+			return nil
 		}
-		return create(config)
-	}
+		return need("AuthToken", c.AuthToken)
+	}),
+	"desec": provider(desec.NewDefaultConfig, desec.NewDNSProviderConfig, "Token", func(c *desec.Config) error {
+		return need("Token", c.Token)
+	}),
+	"digitalocean": provider(digitalocean.NewDefaultConfig, digitalocean.NewDNSProviderConfig, "AuthToken", func(c *digitalocean.Config) error {
+		return need("AuthToken", c.AuthToken)
+	}),
+	"gandi": provider(gandiv5.NewDefaultConfig, gandiv5.NewDNSProviderConfig, "PersonalAccessToken", func(c *gandiv5.Config) error {
+		return need("PersonalAccessToken", cmp.Or(c.PersonalAccessToken, c.APIKey))
+	}),
+	"hetzner": provider(hetzner.NewDefaultConfig, hetzner.NewDNSProviderConfig, "APIToken", func(c *hetzner.Config) error {
+		return need("APIToken", cmp.Or(c.APIToken, c.APIKey)) //nolint:staticcheck // existing secrets may have APIKey
+	}),
+	"ionos": provider(ionos.NewDefaultConfig, ionos.NewDNSProviderConfig, "APIKey", func(c *ionos.Config) error {
+		return need("APIKey", c.APIKey)
+	}),
+	"netcup": provider(netcup.NewDefaultConfig, netcup.NewDNSProviderConfig, "Customer, Key, Password", func(c *netcup.Config) error {
+		return cmp.Or(need("Customer", c.Customer), need("Key", c.Key), need("Password", c.Password))
+	}),
+	"ovh": provider(ovh.NewDefaultConfig, ovh.NewDNSProviderConfig, "APIEndpoint, ApplicationKey, ApplicationSecret, ConsumerKey", checkOVH),
+	"porkbun": provider(porkbun.NewDefaultConfig, porkbun.NewDNSProviderConfig, "APIKey, SecretAPIKey", func(c *porkbun.Config) error {
+		return cmp.Or(need("APIKey", c.APIKey), need("SecretAPIKey", c.SecretAPIKey))
+	}),
+	"rfc2136": provider(func() *updater { return &updater{} }, newUpdater, "Nameserver, TSIGKey, TSIGSecret, TSIGAlgorithm", (*updater).check),
 }
 
-// providers has a maker for each name in api.DNSProviders.
-var providers = map[string]maker{
-	"cloudflare":   provider(cloudflare.NewDefaultConfig, cloudflare.NewDNSProviderConfig),
-	"desec":        provider(desec.NewDefaultConfig, desec.NewDNSProviderConfig),
-	"digitalocean": provider(digitalocean.NewDefaultConfig, digitalocean.NewDNSProviderConfig),
-	"gandi":        provider(gandiv5.NewDefaultConfig, gandiv5.NewDNSProviderConfig),
-	"hetzner":      provider(hetzner.NewDefaultConfig, hetzner.NewDNSProviderConfig),
-	"ionos":        provider(ionos.NewDefaultConfig, ionos.NewDNSProviderConfig),
-	"netcup":       provider(netcup.NewDefaultConfig, netcup.NewDNSProviderConfig),
-	"ovh":          provider(ovh.NewDefaultConfig, ovh.NewDNSProviderConfig),
-	"porkbun":      provider(porkbun.NewDefaultConfig, porkbun.NewDNSProviderConfig),
-	"rfc2136":      provider(func() *updater { return &updater{} }, newUpdater),
+var ovhEndpoints = []string{"ovh-eu", "ovh-ca", "ovh-us", "kimsufi-eu", "kimsufi-ca", "soyoustart-eu", "soyoustart-ca"}
+
+func checkOVH(c *ovh.Config) error {
+	switch {
+	case c.APIEndpoint != "" && !strings.Contains(c.APIEndpoint, "/") && !slices.Contains(ovhEndpoints, c.APIEndpoint):
+		return fmt.Errorf("APIEndpoint must be a URL, or one of %s", strings.Join(ovhEndpoints, ", "))
+	case c.OAuth2Config != nil || c.AccessToken != "":
+		return nil
+	}
+	return cmp.Or(need("ApplicationKey", c.ApplicationKey), need("ApplicationSecret", c.ApplicationSecret), need("ConsumerKey", c.ConsumerKey))
 }
 
 // propagation is the least limit of the wait until a zone's name servers have a new record.
@@ -71,20 +87,12 @@ func (m *Manager) provider(domain string) (challenge.Provider, error) {
 	if account == nil {
 		return nil, fmt.Errorf("the cluster's settings have no DNS provider for %s", domain)
 	}
-	create, known := providers[account.Provider]
 	secret := snap.FileByName(api.ClassSecret, account.Secret)
-	switch {
-	case !known:
-		return nil, fmt.Errorf("unknown DNS provider %q: use %s", account.Provider, strings.Join(api.DNSProviders, ", "))
-	case secret == nil:
+	if secret == nil {
 		return nil, fmt.Errorf("the secret %s with the credentials of %s does not exist", account.Secret, account.Provider)
 	}
 	if err := guide.start(); err != nil {
 		return nil, err
 	}
-	provider, err := create(secret.Data)
-	if err != nil {
-		return nil, fmt.Errorf("the credentials of the DNS provider %s in the secret %s: %w", account.Provider, account.Secret, err)
-	}
-	return provider, nil
+	return newProvider(account, secret.Data)
 }

@@ -3,9 +3,13 @@ package acme
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/go-acme/lego/v5/challenge/dns01"
@@ -21,13 +25,58 @@ type updater struct {
 	TSIGAlgorithm string // empty: hmac-sha256
 }
 
+var tsigAlgorithms = []string{"hmac-sha1", "hmac-sha224", "hmac-sha256", "hmac-sha384", "hmac-sha512"}
+
+// algorithm returns the entry of tsigAlgorithms that TSIGAlgorithm means, or "".
+func (u *updater) algorithm() string {
+	bare := strings.NewReplacer("-", "", "_", "", ".", "").Replace
+	given := bare(strings.ToLower(cmp.Or(u.TSIGAlgorithm, dns.HmacSHA256)))
+	for _, name := range tsigAlgorithms {
+		if bare(name) == given {
+			return name
+		}
+	}
+	return ""
+}
+
+// address returns Nameserver with a port.
+func (u *updater) address() string {
+	if _, _, err := net.SplitHostPort(u.Nameserver); err != nil {
+		return net.JoinHostPort(u.Nameserver, "53")
+	}
+	return u.Nameserver
+}
+
+func isServerAddress(address string) bool {
+	host, port, _ := net.SplitHostPort(address) // empty after an error
+	_, errIP := netip.ParseAddr(host)
+	_, errPort := strconv.ParseUint(port, 10, 16)
+	return errPort == nil && (errIP == nil || host != "" && !strings.ContainsAny(host, ":/@ "))
+}
+
+func (u *updater) check() error {
+	_, isName := dns.IsDomainName(u.TSIGKey)
+	_, errSecret := base64.StdEncoding.DecodeString(u.TSIGSecret)
+	switch {
+	case u.Nameserver == "":
+		return need("Nameserver", u.Nameserver)
+	case !isServerAddress(u.address()):
+		return errors.New("the value of Nameserver must be HOST or HOST:PORT")
+	case u.algorithm() == "":
+		return fmt.Errorf("TSIGAlgorithm must be one of %s", strings.Join(tsigAlgorithms, ", "))
+	case u.TSIGKey == "" && u.TSIGSecret == "":
+		return nil
+	case u.TSIGKey != "" && !isName:
+		return errors.New("TSIGKey must be the key's name, as the name server has it")
+	case errSecret != nil:
+		return errors.New("TSIGSecret must be in base64, as the name server has it")
+	}
+	return cmp.Or(need("TSIGKey", u.TSIGKey), need("TSIGSecret", u.TSIGSecret))
+}
+
+// newUpdater completes an updater that has passed check.
 func newUpdater(c *updater) (*updater, error) {
-	if c.Nameserver == "" {
-		return nil, errors.New("nameserver is missing")
-	}
-	if _, _, err := net.SplitHostPort(c.Nameserver); err != nil {
-		c.Nameserver = net.JoinHostPort(c.Nameserver, "53")
-	}
+	c.Nameserver, c.TSIGAlgorithm = c.address(), dns.Fqdn(c.algorithm())
 	return c, nil
 }
 
@@ -69,7 +118,7 @@ func (u *updater) send(ctx context.Context, zone string, record *dns01.Challenge
 		const fudge = 300 // seconds by which the clocks may differ
 		name := dns.CanonicalName(u.TSIGKey)
 		client.TsigSecret = map[string]string{name: u.TSIGSecret}
-		message.SetTsig(name, dns.Fqdn(cmp.Or(u.TSIGAlgorithm, dns.HmacSHA256)), fudge, time.Now().Unix())
+		message.SetTsig(name, u.TSIGAlgorithm, fudge, time.Now().Unix())
 	}
 	reply, _, err := client.ExchangeContext(ctx, message, u.Nameserver)
 	if err == nil && reply.Rcode != dns.RcodeSuccess {

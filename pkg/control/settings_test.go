@@ -70,7 +70,7 @@ func TestUpdateFrontDoor(t *testing.T) {
 	if _, err := update(api.HTTPChange{DNS: &accounts}); api.CodeOf(err) != api.CodeNotFound || !strings.Contains(err.Error(), "orch secret create dns FILE") {
 		t.Errorf("a DNS account without its secret: %v", err)
 	}
-	must(s.Resources.CreateFile(ctx, &api.CreateFileRequest{Spec: api.FileSpec{Class: api.ClassSecret, Name: "dns", Data: []byte("{}")}}))
+	must(s.Resources.CreateFile(ctx, &api.CreateFileRequest{Spec: api.FileSpec{Class: api.ClassSecret, Name: "dns", Data: []byte(`{"AuthToken": "TOKEN"}`)}}))
 	email, all := "ops@example.com", []netip.Prefix{netip.MustParsePrefix("0.0.0.0/0")}
 	if res := must(update(api.HTTPChange{DNS: &accounts, Email: &email, TrustedProxies: &all})); len(res.Warnings) != 1 {
 		t.Errorf("everybody is trusted without a warning: %q", res.Warnings)
