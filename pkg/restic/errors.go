@@ -36,11 +36,10 @@ var advice = map[error]string{
 	ErrMissing:      "install the package restic",
 	ErrTooOld:       "run `restic self-update --output /usr/local/bin/restic` as root, or put a release of https://restic.net there",
 	ErrWrongKey:     "use the key that `orch volume store create` printed for this location",
-	ErrNoRepository: "check the location; a directory must be mounted on every node",
-	ErrUnreachable:  "check the network and the server, which for sftp: must offer the subsystem sftp",
-	ErrDenied:       "check the credentials and their permissions; `orch volume store update` replaces them",
-	ErrUntrusted:    "give the server's current key with --known-hosts, or its CA with --ca-cert",
-	ErrFull:         "make room there, or delete older backups with `orch volume expire VOLUME --keep TIME`",
+	ErrNoRepository: "check the location",
+	ErrUnreachable:  "check the network and the server",
+	ErrDenied:       "check the credentials and their permissions",
+	ErrFull:         "make room there",
 	ErrDamaged:      "later backups may lack the same data. Run `restic rebuild-index` on the repository, and make a new backup. `restic check --read-data` shows other damage",
 	ErrLocked:       "try again later; the lock of a dead process expires after 30 minutes. If nothing uses the repository, `restic unlock --remove-all` frees it",
 }
@@ -50,6 +49,19 @@ type Error struct {
 	Store string // name, or else location
 	Kind  error
 	Cause string // in restic's words
+	// Backend selects the advice that fits the kind of store.
+	Backend Backend
+	// given: see AboutGivenLogin.
+	given bool
+}
+
+// AboutGivenLogin marks the failure of a login that came with the user's command. Its advice then names no command
+// for existing stores. It returns err.
+func AboutGivenLogin(err error) error {
+	if e, ok := errors.AsType[*Error](err); ok {
+		e.given = true
+	}
+	return err
 }
 
 func (e *Error) Error() string {
@@ -99,7 +111,7 @@ func (r *Repo) explain(lines []string, fallback error, otherwise string) *Error 
 var noise = regexp.MustCompile(`Fatal: | returned error, retrying after [^ :]+`)
 
 func (r *Repo) failure(kind error, cause string) *Error {
-	return &Error{Store: cmp.Or(r.access.Name, r.access.Repository), Kind: kind, Cause: noise.ReplaceAllString(cause, "")}
+	return &Error{Store: cmp.Or(r.access.Name, r.access.Repository), Kind: kind, Cause: noise.ReplaceAllString(cause, ""), Backend: BackendOf(r.access.Repository)}
 }
 
 // redact removes the store's secrets from a text.

@@ -20,6 +20,8 @@ func anyOf(patterns ...string) *regexp.Regexp {
 	return regexp.MustCompile("(?i)" + strings.Join(patterns, "|"))
 }
 
+var objectLock = anyOf("protected by object lock", "object is locked by", "worm protected")
+
 // signs has the special signs before the general ones. The first sign that matches wins.
 var signs = []sign{
 	{kind: ErrWrongKey, pattern: anyOf("wrong password or no key found")},
@@ -36,12 +38,12 @@ var signs = []sign{
 	{ErrRefused, anyOf("stat: 400 bad request"), "check the endpoint and AWS_DEFAULT_REGION, and whether AWS_SESSION_TOKEN has expired"},
 
 	{kind: ErrFull, pattern: anyOf("no space left on device", "quota ?exceeded", "insufficient storage", "minimum free d", "cap exceeded", `write: sftp: "failure"`)},
-	{kind: ErrUntrusted, pattern: anyOf("host key verification failed", "x509: ")},
+	{ErrUntrusted, anyOf("host key verification failed"), "give the server's current key with --known-hosts"},
+	{ErrUntrusted, anyOf("x509: "), "check the server's certificate, or give its CA with --ca-cert"},
 
-	{ErrDenied, anyOf("protected by object lock", "object is locked by", "worm protected"),
-		"shorten the bucket's lock to less than the backups' `keep`, and leave locks/ out of it"},
-	{ErrDenied, anyOf("token has expired"), "give credentials that do not expire, with `orch volume store update`"},
-	{ErrDenied, anyOf("the key '.*' is not valid"), "check the key's ID, and use the endpoint of the key's region; `orch volume store update` replaces both"},
+	{ErrDenied, objectLock, "shorten the bucket's lock to less than the backups' `keep`, and leave locks/ out of it"},
+	{ErrDenied, anyOf("token has expired"), "give credentials that do not expire"},
+	{ErrDenied, anyOf("the key '.*' is not valid"), "check the key's ID, and use the endpoint of the key's region"},
 	{kind: ErrDenied, pattern: anyOf("permission denied", "read-only file system", "access denied", "is not authorized to perform", "not entitled",
 		"signature we calculated", "signature validation failed", "access key (id|has length)", ": unauthorized$", "401 unauthorized", "403 forbidden", `\(40[13]\)`, ": 40[13]$")},
 
@@ -83,10 +85,28 @@ func (e *Error) advice() string {
 	if errors.Is(e.Kind, ErrFull) && aboutLock.MatchString(e.Cause) {
 		return "make room there: without room for its lock, restic cannot even delete backups"
 	}
+	text := advice[e.Kind]
 	for _, sign := range signs {
 		if sign.advice != "" && errors.Is(e.Kind, sign.kind) && sign.pattern.MatchString(e.Cause) {
-			return sign.advice
+			text = sign.advice
+			break
 		}
 	}
-	return advice[e.Kind]
+	return text + e.furtherAdvice()
+}
+
+// furtherAdvice returns the part of the advice that fits only some stores or commands.
+func (e *Error) furtherAdvice() string {
+	switch {
+	case errors.Is(e.Kind, ErrUnreachable) && e.Backend == SFTP:
+		return ", which must offer the subsystem sftp"
+	case errors.Is(e.Kind, ErrNoRepository) && e.Backend == Directory:
+		return "; a directory must be mounted on every node"
+	case e.given:
+	case errors.Is(e.Kind, ErrDenied) && !objectLock.MatchString(e.Cause):
+		return "; `orch volume store update` replaces the credentials"
+	case errors.Is(e.Kind, ErrFull):
+		return ", or delete older backups with `orch volume expire VOLUME --keep TIME`"
+	}
+	return ""
 }

@@ -28,7 +28,7 @@ type Fetched struct {
 // FetchState reads a cluster's state from a store, on a node that is in no cluster, and passes it to restore. It writes
 // nothing to the store. If it fails, the caller must discard the restored state. Of cfg, it needs only RunDir.
 func FetchState(ctx context.Context, cfg Config, req *api.RestoreFromStoreRequest, rand io.Reader, restore func(io.Reader) error) (_ *Fetched, err error) {
-	defer func() { err = storeError(err) }()
+	defer func() { err = storeError(restic.AboutGivenLogin(err)) }()
 	password := strings.TrimSpace(req.Key)
 	repo, err := cfg.Open(api.StoreAccess{StoreLocation: req.Store, Password: password}, 0)
 	if err != nil {
