@@ -1,12 +1,16 @@
 package restic
 
 import (
+	"bytes"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/orch-dev/orch/tests/stores"
@@ -44,4 +48,38 @@ func TestLockGoesAway(t *testing.T) {
 			t.Errorf("saved %+v: %v; the lock was asked for: %v", saved, err, removed.Load())
 		}
 	})
+}
+
+// A killed run's lock goes, but not while it runs, and not on the word of a machine with the same host name.
+func TestFreeOwnLocks(t *testing.T) {
+	ctx, access, program := t.Context(), stores.Directory(t), stores.Restic(t)
+	own := open(t, access, Options{Program: program, CacheDir: t.TempDir()})
+	namesake := open(t, access, Options{Program: program, CacheDir: t.TempDir()})
+	leaves := func(r *Repo, want int) {
+		t.Helper()
+		must(t, r.FreeOwnLocks(ctx))
+		if locks, _ := filepath.Glob(access.Repository + "/locks/*"); len(locks) != want {
+			t.Errorf("%d locks are left, want %d", len(locks), want)
+		}
+	}
+	// The backup has its lock when it reads its input.
+	kill := doing(func() {
+		leaves(own, 1)
+		locks, err := own.locksOfHost(ctx)
+		if err != nil || len(locks) != 1 {
+			t.Errorf("locks %v: %v", locks, err)
+			return
+		}
+		must(t, syscall.Kill(locks[0].PID, syscall.SIGKILL))
+	})
+	if _, err := own.BackupStream(ctx, DumpFile, io.MultiReader(bytes.NewReader(random(4<<20)), kill), Backup{}); err == nil {
+		t.Fatal("the killed backup has succeeded")
+	}
+	const noProcess = 1 << 23
+	namesake.noteRun(command{}, note{pid: noProcess})
+	leaves(namesake, 1)
+	leaves(own, 0)
+	if left := own.endedRuns(); len(left) > 0 {
+		t.Errorf("notes are left: %v", left)
+	}
 }

@@ -81,17 +81,22 @@ func (r *Repo) runOnce(ctx context.Context, c command) error {
 	if c.urgent {
 		level = priority.Urgent
 	}
+	began := time.Now().Unix()
 	exited, err := start(cmd, level)
 	if err != nil {
 		return fmt.Errorf("start restic: %w", err)
 	}
 	pid := cmd.Process.Pid
+	removeNote := r.noteRun(c, note{pid, began})
 	tick := time.NewTicker(w.patience / 20)
 	defer tick.Stop()
 	for {
 		select {
 		case err := <-exited:
-			return w.result(err)
+			if err = w.result(err); err == nil || errors.Is(err, ErrLocked) {
+				removeNote()
+			}
+			return err
 		case <-ctx.Done():
 			stop(cmd.Process, exited)
 			return context.Cause(ctx)

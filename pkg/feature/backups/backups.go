@@ -11,6 +11,7 @@
 //	problems.go   tells users what is broken, and how to go on; metrics.go tells Prometheus
 //	stores.go     the repositories; state.go saves the cluster's state there, and prune.go deletes old backups
 //	missing.go    backups that have vanished from their store; stores_workers.go has the login that cannot delete them
+//	unlock.go     has the nodes remove the locks that their dead processes have left in the stores
 //	expire.go     an admin's deletion of backups
 package backups
 
@@ -96,5 +97,6 @@ func (s *server) lead(ctx context.Context) {
 	loops.Go(func() { s.schedule(ctx) })
 	loops.Go(func() { s.runTransfers(ctx) })
 	loops.Go(func() { s.tendStores(ctx) })
+	loops.Go(func() { s.freeLocks(ctx) })
 	loops.Wait()
 }

@@ -18,15 +18,20 @@ func (w *Worker) openStore(access api.StoreAccess) (*restic.Repo, error) {
 	return repo, err
 }
 
-// checkStore answers api.CallCheckStore.
+// checkStore answers api.CallCheckStore. It also removes the locks that this node's dead runs of restic have left.
 func (w *Worker) checkStore(ctx context.Context, access *api.StoreAccess) (*api.Empty, error) {
 	repo, err := w.openStore(*access)
 	if err != nil {
 		return nil, withCode(err)
 	}
 	defer repo.Close()
-	_, err = repo.ID(ctx)
-	return &api.Empty{}, withCode(err)
+	if _, err := repo.ID(ctx); err != nil {
+		return nil, withCode(err)
+	}
+	if err := repo.FreeOwnLocks(ctx); err != nil {
+		w.Log.Warn("cannot remove the locks that this node has left", "store", access.Name, "err", err)
+	}
+	return &api.Empty{}, nil
 }
 
 // withCode gives a store's error its code for the API. CodeUnavailable would blame the node.
