@@ -16,7 +16,7 @@ const slowService = `services:
     environment: [WARM_TIME=6s, LOCK=/state/locks/app]
     volumes: ["$STATE:/state"]
     healthcheck: {test: [CMD, /probe, check], interval: 1s, timeout: 1m, start_period: 5m}
-    deploy: {restart_policy: {delay: 1s}, update_config: {monitor: 0s}}`
+    deploy: {labels: [orch.writers=many], restart_policy: {delay: 1s}, update_config: {monitor: 0s}}`
 
 // A drain ends when the moved service is ready, and fails if the service cannot start elsewhere.
 func TestDrainAwaitsMove(t *testing.T) {
