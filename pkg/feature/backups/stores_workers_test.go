@@ -92,6 +92,17 @@ func TestWorkerLoginIsTested(t *testing.T) {
 // The workers' key has the manual's policy: it may delete only below locks/. Amazon refuses without the words "access denied".
 func TestWorkerLoginOnAmazon(t *testing.T) {
 	t.Parallel()
+	s, workers := behindPolicy(t, func(r *http.Request) bool {
+		return r.Method == http.MethodDelete && !strings.Contains(r.URL.Path, "/locks/")
+	})
+	res := checked(s.updateStore(t.Context(), &api.UpdateStoreRequest{Name: "one", Workers: &workers}))(t)
+	if got := checked(s.listStores(t.Context(), nil))(t).Stores[0].Workers; got != api.WorkersAppendOnly {
+		t.Errorf("the workers' login is %q: %q", got, res.Warnings)
+	}
+}
+
+// behindPolicy returns a leader with the store "one" on S3, and a further way to it that refuses some requests in Amazon's words.
+func behindPolicy(t *testing.T, refuses func(*http.Request) bool) (*server, api.StoreLocation) {
 	s, access := newLeader(t, "c"), stores.StartS3(t, stores.Place{}).Repository("one")
 	repo := checked(s.cfg.Open(access, 0))(t)
 	defer repo.Close()
@@ -101,19 +112,28 @@ func TestWorkerLoginOnAmazon(t *testing.T) {
 	bucket := checked(url.Parse(strings.TrimPrefix(access.Repository, "s3:")))(t)
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: bucket.Host})
 	policy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method != http.MethodDelete || strings.Contains(r.URL.Path, "/locks/") {
+		if !refuses(r) {
 			proxy.ServeHTTP(w, r)
 			return
 		}
 		w.WriteHeader(http.StatusForbidden)
 		fmt.Fprint(w, "<Error><Code>AccessDenied</Code><Message>User: arn:aws:iam::1:user/workers is not authorized to perform: s3:DeleteObject</Message></Error>")
 	}))
-	defer policy.Close()
+	t.Cleanup(policy.Close)
+	return s, api.StoreLocation{Repository: "s3:" + policy.URL + bucket.Path, Env: access.Env}
+}
 
-	workers := api.StoreLocation{Repository: "s3:" + policy.URL + bucket.Path, Env: access.Env}
-	res := checked(s.updateStore(t.Context(), &api.UpdateStoreRequest{Name: "one", Workers: &workers}))(t)
-	if got := checked(s.listStores(t.Context(), nil))(t).Stores[0].Workers; got != api.WorkersAppendOnly {
-		t.Errorf("the workers' login is %q: %q", got, res.Warnings)
+func TestUpdateFindsAStoreThatTakesNoBackup(t *testing.T) {
+	t.Parallel()
+	for _, method := range []string{http.MethodPut, http.MethodDelete} {
+		t.Run(method, func(t *testing.T) {
+			t.Parallel()
+			s, limited := behindPolicy(t, func(r *http.Request) bool { return r.Method == method })
+			res := checked(s.updateStore(t.Context(), &api.UpdateStoreRequest{Name: "one", StoreLocation: limited}))(t)
+			if len(res.Unusable) != 1 || !strings.Contains(strings.Join(res.Warnings, "\n"), "takes no backup") {
+				t.Errorf("the update says %+v", res)
+			}
+		})
 	}
 }
 
