@@ -292,13 +292,15 @@ func (j *judge) couldStart(f *facts) time.Time {
 	return since
 }
 
-// lacksDependency reports whether a service waits in vain. Only a deploy gives up on services that it does not name.
+// lacksDependency reports whether a service waits in vain. A deploy gives up on any service that is down. Another
+// command waits for those that it does not name, until the update's deadline has ended that.
 func (j *judge) lacksDependency(f *facts) bool {
 	if api.AwaitsMigration(f.Reason) { // its dependencies are not asked until then
 		return false
 	}
+	isOverdue := j.hasBrought(f) && f.Update != nil && f.Update.State == api.UpdateCompleted && f.Update.Message != ""
 	for _, d := range f.dependsOn {
-		if _, isNamed := j.Services[d.Service]; !isNamed && !j.Deploy {
+		if _, isNamed := j.Services[d.Service]; !isNamed && !j.Deploy && !isOverdue {
 			continue
 		}
 		if phase := j.part(d.Service).Phase; !phase.Reached() && phase != api.PhaseUnderWay {

@@ -101,6 +101,17 @@ func TestOneService(t *testing.T) {
 	}
 }
 
+// With failure_action continue, the deadline completes the update, although no task was replaced.
+func TestWaitForARemovedDependencyEnds(t *testing.T) {
+	overdue := &api.UpdateStatus{State: api.UpdateCompleted, Message: "failed in 3 of 3 slots"}
+	for u, want := range map[*api.UpdateStatus]string{update(api.UpdateRunning): "under-way", overdue: "incomplete, dependency"} {
+		web := facts{ServiceStatus: status{Name: "web", SpecVersion: 7, Update: u}, isBlocked: true, isOnHold: true, dependsOn: []api.Dependency{{Service: "db"}}}
+		if got := judged(time.Hour, map[string]api.Aim{"web": api.AimChanged}, web); got != want {
+			t.Errorf("while the update is %s: %s, want %s", u.State, got, want)
+		}
+	}
+}
+
 func TestOtherServices(t *testing.T) {
 	updated := facts{ServiceStatus: status{Name: "web", SpecVersion: 7, Converged: true}}
 	updating := facts{ServiceStatus: status{Name: "web", SpecVersion: 7, Update: update(api.UpdateRunning)}}
