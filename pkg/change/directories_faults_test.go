@@ -11,6 +11,7 @@ import (
 	"github.com/orch-dev/orch/pkg/compose"
 	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/home"
+	"github.com/orch-dev/orch/pkg/volume"
 )
 
 // mustFindFiles fails the test if, from now on, a task of a service starts where a directory has no files.
@@ -314,6 +315,21 @@ func TestAnotherVolumeAfterAFailedCopy(t *testing.T) {
 	if len(plan.Lapses) == 0 && len(imports(c.snap())) == 0 {
 		t.Errorf("no copy and no lapse: %q, warnings %q", c.live(), plan.Warnings)
 	}
+}
+
+// The volume is forgotten while its node is paused or cut off, but its task is never replaced.
+func TestTaskOutlivesAForget(t *testing.T) {
+	d := newDisks(t)
+	d.do(d.stack(mounting("a", "one:/data")))
+	d.do(availability("n1", api.AvailabilityPause))
+	changes, _, err := volume.PlanForget(d.snap(), "shop_one")
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.commit(changes...)
+	d.do(availability("n1", api.AvailabilityActive))
+	d.lose("n1")
+	d.runsOn("a.1 waits")
 }
 
 func TestCopyOnANodeThatTheNewConstraintsExclude(t *testing.T) {

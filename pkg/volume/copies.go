@@ -71,7 +71,7 @@ func (r *Records) followTasks() {
 		if r.IsMirrored(u.volume) && r.mirrors[u.volume].Primary.Node != u.node {
 			r.edit(u.volume).noteFormerPrimary(u)
 		} else if !u.task.Status.Removed || r.snap.Nodes[u.node].Info.HasVolume(u.volume) { // else it may have been removed since
-			r.edit(u.volume).noteUse(u)
+			r.edit(u.volume).noteUse(u, r.outlivesForget(u))
 		}
 	}
 	for name, v := range r.byName {
@@ -134,10 +134,22 @@ func placeOf(t *api.Task, m *api.Mount, on *api.Node) (at place, lasts bool) {
 	return place{name, on.ID, 0}, !strings.Contains(name, "{{")
 }
 
-// noteUse records a use. A task from before a copy was abandoned does not bring the copy back.
-func (v *Volume) noteUse(u use) {
+// outlivesForget reports whether a task goes on with a copy that the user has given up while its node was away. Nothing
+// has replaced the task or the copy, so the copy gets new data.
+func (r *Records) outlivesForget(u use) bool {
+	v, t := r.Get(u.volume), u.task
+	c := v.find(u.node, u.slot)
+	if c == nil || !c.Abandoned || !c.Left.IsZero() {
+		return false
+	}
+	goesOn := t.Desired == api.DesiredRun && t.Status.State == api.TaskRunning && r.snap.Nodes[u.node].TakesTasks()
+	return goesOn && v.Current(u.slot) == nil && !r.IsMirrored(u.volume)
+}
+
+// noteUse records a use. A task from before a copy was abandoned brings the copy back only if it goes on.
+func (v *Volume) noteUse(u use, goesOn bool) {
 	created, service := u.task.Meta.Created, u.task.ServiceID
-	if c := v.find(u.node, u.slot); c == nil || c.Abandoned && created > c.Used {
+	if c := v.find(u.node, u.slot); c == nil || c.Abandoned && created > c.Used || goesOn {
 		next := Copy{VolumeCopy: api.VolumeCopy{Node: u.node, Slot: u.slot, Used: created}}
 		if i := slices.IndexFunc(v.Copies, func(o Copy) bool { return o.Node == u.node && !o.Abandoned }); i >= 0 {
 			next.Content = v.Copies[i].Content // the same directory
@@ -213,7 +225,7 @@ func (r *Records) listings() map[string][]api.NodeID {
 }
 
 // abandon marks the selected copies of replicas, so that no task waits for them. A task that uses one at present
-// does not undo that.
+// does not undo that while its node is away.
 func (r *Records) abandon(v *Volume, selected func(*Copy) bool) {
 	for i := range v.Copies {
 		if c := &v.Copies[i]; c.Slot != 0 && selected(c) {
