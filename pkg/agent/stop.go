@@ -307,7 +307,7 @@ func (r *taskRunner) explain(ctx context.Context, t *api.Task, state api.Contain
 	case state.ExitCode == killed && t.Spec.Limits.MemoryBytes > 0: // a busy engine reports the cause late, or never
 		why += ", perhaps at its memory limit"
 	}
-	var out crash.Output
+	out := crash.Output{Secrets: state.Secrets}
 	if err := r.agent.Runtime.Logs(ctx, r.id, api.LogOptions{Tail: crash.Lines}, &out, &out); err != nil {
 		return why
 	}

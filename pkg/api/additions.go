@@ -20,6 +20,7 @@ type Addition struct {
 // The table guards only daemons. Front doors and the processes of mirrors outlive an upgrade.
 var Additions = []Addition{
 	{Name: "`--keep-secrets`", Request: keepsSecrets},
+	{Name: "a secret as a variable (`x-orch.env`)", Spec: hasSecretVariable, Request: addsSecretVariable},
 	{
 		Name: "`--atomic`",
 		Request: func(request any) bool {

@@ -44,7 +44,7 @@ func (c FileClass) DefaultTarget(name string) string {
 	return "/" + name
 }
 
-// File is a version of a secret or config, which tasks find as a file. Its content never changes:
+// File is a version of a secret or config, which tasks find as a file or a variable. Its content never changes:
 // new content is a new File with the same name.
 type File struct {
 	Meta  Meta      `json:"meta"`
@@ -66,7 +66,7 @@ type FileRef struct {
 	Class  FileClass `json:"class"`
 	Name   string    `json:"name"`
 	ID     FileID    `json:"id,omitempty"` // the version, set at deploy
-	Target string    `json:"target"`       // absolute path
+	Target string    `json:"target"`       // absolute path; empty for a variable
 	UID    uint32    `json:"uid,omitempty"`
 	GID    uint32    `json:"gid,omitempty"`
 	Mode   uint32    `json:"mode"` // permissions, at most 0777
@@ -76,6 +76,9 @@ type FileRef struct {
 	// Root: the user asked for UID 0 or GID 0. In specs of version 0.1, which has none of these three
 	// fields, 0 may also be the default.
 	Root bool `json:"root,omitempty"`
+	// Variable names the environment variable that gets a secret's content. The task then gets no file, so the
+	// target, the owner and the mode are zero.
+	Variable string `json:"variable,omitempty"`
 }
 
 // ownerKnown is false if a UID or GID of 0 may be the default of version 0.1.
@@ -139,13 +142,15 @@ func (r *DeployRequest) validateFiles() error {
 			switch {
 			case !declared[key{f.Class, f.Name}]:
 				return Errorf(CodeInvalid, "service %s uses the %s %s, which the stack does not declare", s.Name, f.Class, f.Name)
-			case targets[f.Target]:
+			case targets[f.Place()] && f.IsVariable():
+				return f.errTaken(s.Name)
+			case targets[f.Place()]:
 				return Errorf(CodeInvalid, "service %s: two files have the target %s", s.Name, f.Target)
 			}
 			if err := f.Validate(s.Name); err != nil {
 				return err
 			}
-			targets[f.Target] = true
+			targets[f.Place()] = true
 		}
 		for _, name := range s.RouteSecrets() {
 			if !declared[key{ClassSecret, name}] {
@@ -156,12 +161,14 @@ func (r *DeployRequest) validateFiles() error {
 	return nil
 }
 
-// Validate checks the target and the mode of a service's file.
+// Validate checks the target and the mode of a service's file, or the name of its variable.
 func (f *FileRef) Validate(service string) error {
 	if err := f.Class.Validate(); err != nil {
 		return err
 	}
 	switch {
+	case f.IsVariable():
+		return f.validateVariable(service)
 	case !path.IsAbs(f.Target) || path.Clean(f.Target) != f.Target || f.Target == "/":
 		return Errorf(CodeInvalid, "service %s: the target %q of %s %s is not the absolute path of a file", service, f.Target, f.Class, f.Name)
 	case f.Mode > 0o777:

@@ -72,6 +72,7 @@ type ContainerState struct {
 	Exposed          *[]PortRange // by the image; nil: none. A pointer, so that states can be compared
 	Attended         bool         // this process has started it for a user
 	Paused           bool         // by a backup; no event tells of the beginning or the end
+	Secrets          SecretValues // for messages that quote the container's output
 
 	// The healthcheck of a running container, which may be the image's.
 	HealthFailures int           // failed probes in a row; those in the start period do not count

@@ -58,10 +58,13 @@ func (r *SetServiceRequest) Validate() error {
 		if err := f.Validate(spec.Name); err != nil {
 			return err
 		}
-		if targets[f.Target] {
+		switch {
+		case targets[f.Place()] && f.IsVariable():
+			return f.errTaken(spec.Name)
+		case targets[f.Place()]:
 			return Errorf(CodeInvalid, "service %s: two mounts have the target %s", spec.Name, f.Target)
 		}
-		targets[f.Target] = true
+		targets[f.Place()] = true
 	}
 	return spec.validateAmounts()
 }

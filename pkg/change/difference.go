@@ -67,8 +67,11 @@ func specFields(spec *api.ServiceSpec) fields {
 		maps.Copy(out, fieldsOf(at, m))
 	}
 	for _, f := range task.Files {
-		at := string(f.Class) + "s[" + f.Target + "]"
-		out[at], out[at+contentSuffix] = fmt.Sprintf("%s (%d:%d, mode %04o)", f.Name, f.UID, f.GID, f.Mode), string(f.ID)
+		at := string(f.Class) + "s[" + f.Place() + "]"
+		out[at], out[at+contentSuffix] = f.Name, string(f.ID)
+		if !f.IsVariable() {
+			out[at] += fmt.Sprintf(" (%d:%d, mode %04o)", f.UID, f.GID, f.Mode)
+		}
 	}
 	for _, r := range rest.HTTP {
 		at := "x-orch.http[" + r.Host + r.Path + "]"

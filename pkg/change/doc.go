@@ -10,6 +10,7 @@
 //	guards.go        lists the protections whose loss is a lapse; guard_lapses.go and guard_routes.go find the losses
 //	new_ports.go     finds the new ports that pass a firewall, or open a database
 //	imports.go       copies files into the volume that replaces their directory; import_sources.go finds them
+//	secret_variables.go  checks the secrets that are variables
 //	uses.go          protects the secrets, configs and networks that services start to use
 //	credentials.go   decides which registry credentials a service keeps
 //	timestamps.go    sets the creation and update times

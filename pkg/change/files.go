@@ -130,7 +130,7 @@ func changedFiles(snap *api.Snapshot, spec *api.ServiceSpec, req *api.UpdateRequ
 			return nil, api.Errorf(api.CodeNotFound, "no %s is called %q (see `orch %s ls`)", ref.Class, ref.Name, ref.Class)
 		}
 		ref.ID = file.ID
-		files = slices.DeleteFunc(files, func(f api.FileRef) bool { return f.Target == ref.Target })
+		files = slices.DeleteFunc(files, func(f api.FileRef) bool { return f.Place() == ref.Place() })
 		if err := ref.Validate(spec.Name); err != nil {
 			return nil, err
 		}

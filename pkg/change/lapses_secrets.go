@@ -8,7 +8,7 @@ import (
 )
 
 // findEmptiedSecrets finds the deployed secrets that a deploy replaces by an empty file, as a failed `decrypt > FILE`
-// leaves it. Rollbacks and missing variables have their own lapses.
+// leaves it, and the empty secrets that replace a variable's value. Rollbacks and missing variables have their own lapses.
 func (p *Plan) findEmptiedSecrets() {
 	deploy, isDeploy := p.deploy()
 	if !isDeploy || deploy.RollbackTo != 0 {
@@ -20,7 +20,8 @@ func (p *Plan) findEmptiedSecrets() {
 		}
 		lacksVariable := func(use api.VariableUse) bool { return use.Unset && use.Owner == api.FileOwner(spec.Class, spec.Name) }
 		old := deployedFile(p.in.Snapshot, deploy.Stack, spec)
-		if old == nil || isBlank(old.Data) || slices.ContainsFunc(deploy.Variables, lacksVariable) {
+		losesContent := old != nil && !isBlank(old.Data) && !slices.ContainsFunc(deploy.Variables, lacksVariable)
+		if !losesContent && !replacesValue(p.in.Snapshot, deploy.Services, spec.Name) {
 			continue
 		}
 		p.Lapse(Lapse{

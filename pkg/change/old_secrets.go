@@ -15,8 +15,8 @@ import (
 // LossSecret is a secret that a rollback gives its earlier content, or that a deploy empties. NAME is the secret.
 const LossSecret Loss = "secret"
 
-// TodaysSecret returns the secret that a rollback would replace by ref in a service: the one at the same path, or else
-// the one with the same name in the stack.
+// TodaysSecret returns the secret that a rollback would replace by ref in a service: the one with the same path or
+// variable, or else the one with the same name in the stack.
 func TodaysSecret(snap *api.Snapshot, stack, service string, ref api.FileRef) (_ api.FileRef, exists bool) {
 	if ref.Class != api.ClassSecret {
 		return ref, false
@@ -25,7 +25,7 @@ func TodaysSecret(snap *api.Snapshot, stack, service string, ref api.FileRef) (_
 	if svc := snap.ServiceByName(service); svc != nil {
 		own = svc.Spec.Task.Files
 	}
-	if i := slices.IndexFunc(own, func(f api.FileRef) bool { return f.Class == ref.Class && f.Target == ref.Target }); i >= 0 {
+	if i := slices.IndexFunc(own, func(f api.FileRef) bool { return f.Class == ref.Class && f.Place() == ref.Place() }); i >= 0 {
 		return own[i], true
 	}
 	return usedInStack(snap, stack, ref.Class, ref.Name)
@@ -60,8 +60,8 @@ type OldSecret struct {
 	Service *api.Service
 	// Today is the secret in use, and Earlier the one that the service would get.
 	Today, Earlier *api.File
-	// Target is the path in the task.
-	Target string
+	// Place is that of an api.FileRef.
+	Place string
 }
 
 // OldSecrets returns the secrets whose content the plan's rollbacks change.
@@ -80,7 +80,7 @@ func (p *Plan) OldSecrets() (secrets []OldSecret) {
 				continue
 			}
 			if !bytes.Equal(today.Data, earlier.Data) {
-				secrets = append(secrets, OldSecret{Service: svc, Today: today, Earlier: earlier, Target: ref.Target})
+				secrets = append(secrets, OldSecret{Service: svc, Today: today, Earlier: earlier, Place: ref.Place()})
 			}
 		}
 	}

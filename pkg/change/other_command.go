@@ -57,7 +57,7 @@ func neutral(t api.TaskSpec) api.TaskSpec {
 	for i, m := range t.Mounts {
 		t.Mounts[i].Labels = changedLabels(m.Labels, nil, []string{stackLabel})
 	}
-	t.Files = sortedBy(t.Files, func(f api.FileRef) string { return f.Target })
+	t.Files = sortedBy(t.Files, api.FileRef.Place)
 	for i := range t.Files { // the docker command sends 0 for an owner that the file leaves out
 		t.Files[i].TaskUser, t.Files[i].TaskGroup, t.Files[i].Root = false, false, false
 	}

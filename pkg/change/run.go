@@ -69,6 +69,7 @@ func runSpec(spec *api.ServiceSpec, id api.ServiceID, run *api.Run) api.ServiceS
 	task.Singleton, task.Forced, task.Hooks = false, 0, nil
 	task.Health = &api.Healthcheck{Test: []string{"NONE"}}
 	task.Env = changedEnv(task.Env, run.Env, nil)
+	task.Files = withoutOverridden(&task)
 	task.User, task.WorkingDir = cmp.Or(run.User, task.User), cmp.Or(run.WorkingDir, task.WorkingDir)
 	options := task.Options()
 	options.TTY, options.StdinOpen = run.TTY, run.Stdin

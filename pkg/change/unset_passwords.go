@@ -70,8 +70,14 @@ func (c *variableCheck) service(old *api.Service, spec *api.ServiceSpec) {
 	if old == nil {
 		return
 	}
-	for _, was := range passwords.Settings(&old.Spec) {
-		c.compare(o, was, next[was.Name])
+	isSecret := make(map[string]bool)
+	for _, name := range spec.Task.SecretVariables() {
+		isSecret[passwords.VariablePrefix+name] = true
+	}
+	for _, was := range slices.Concat(passwords.Settings(&old.Spec), secretSettings(c.plan.in.Snapshot, &old.Spec)) {
+		if !isSecret[was.Name] { // a secret has its own checks
+			c.compare(o, was, next[was.Name])
+		}
 	}
 }
 

@@ -192,7 +192,7 @@ func (c *converter) service(at, name string, in types.ServiceConfig) api.Service
 	c.withoutAddress(at, in, &spec)
 	c.pull(at, spec.Name, in)
 	c.swap(at+".memswap_limit", &spec.Task)
-	spec.Task.Files = c.serviceFiles(at, in, spec.Task.Mounts)
+	spec.Task.Files = c.serviceFiles(at, in, &spec.Task)
 	spec.Rollback = c.rollbackRules(at+".deploy.rollback_config", deploy.RollbackConfig, spec.Update)
 	spec.Mode, spec.Replicas = c.replicas(at, in, deploy)
 	spec.ManyWriters = c.manyWriters(in)

@@ -68,6 +68,9 @@ func (id identity) of(s *scan, item *yaml.Node) string {
 	if item = anchored(item); item.Kind == yaml.ScalarNode {
 		return id.short(s.interpolated(item))
 	}
+	if name := variableOfItem(item); name != nil {
+		return "$" + s.interpolated(name)
+	}
 	for _, key := range id.long {
 		if value := field(item, key); value != nil {
 			return strings.TrimSuffix(s.interpolated(value), "/")
@@ -93,7 +96,11 @@ func (s *scan) twice(n *yaml.Node, at, pattern string) {
 		if strings.HasSuffix(pattern, "labels") {
 			s.place(below1(at, name), item) // as in a mapping
 		}
-		if before := last[name]; before != nil && (item.Kind != yaml.ScalarNode || item.Value != before.Value) {
+		switch before := last[name]; {
+		case before == nil:
+		case variableOfItem(item) != nil:
+			s.fail(item, fmt.Sprintf("%s[%d]", at, i), fmt.Sprintf("the secret on line %d has the same variable", before.Line), "remove one of them")
+		case item.Kind != yaml.ScalarNode || item.Value != before.Value:
 			s.warn(item, fmt.Sprintf("%s[%d]", at, i), fmt.Sprintf("%s is given twice, first on line %d", name, before.Line), "this one counts")
 		}
 		last[name] = item

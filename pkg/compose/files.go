@@ -21,6 +21,7 @@ var fileRules = slices.Concat(
 	[]rule{
 		{"secrets.*.driver", refused, "use a file, a variable, or orch secret create"},
 		{"secrets.*.driver_opts", refused, "use a file, a variable, or orch secret create"},
+		{"services.*.secrets.[]." + variableKey, honoured, ""},
 		{"configs.*.content", honoured, ""},
 	},
 )
@@ -69,10 +70,10 @@ func declaredFiles(model *types.Project) filesByKey {
 	return all
 }
 
-// serviceFiles returns the secrets and configs of a service. mounts are the service's other
-// mounts. As in docker compose, they hide files with the same target, a secret hides a config,
+// serviceFiles returns the secrets and configs of a service, whose task has its environment and its other
+// mounts already. As in docker compose, these mounts hide files with the same target, a secret hides a config,
 // and a later file hides an earlier one.
-func (c *converter) serviceFiles(at string, in types.ServiceConfig, mounts []api.Mount) []api.FileRef {
+func (c *converter) serviceFiles(at string, in types.ServiceConfig, task *api.TaskSpec) []api.FileRef {
 	used := map[api.FileClass][]types.FileReferenceConfig{}
 	for _, ref := range in.Secrets {
 		used[api.ClassSecret] = append(used[api.ClassSecret], types.FileReferenceConfig(ref))
@@ -81,7 +82,7 @@ func (c *converter) serviceFiles(at string, in types.ServiceConfig, mounts []api
 		used[api.ClassConfig] = append(used[api.ClassConfig], types.FileReferenceConfig(ref))
 	}
 	mounted, index := map[string]bool{}, map[string]int{} // by target
-	for _, m := range mounts {
+	for _, m := range task.Mounts {
 		mounted[path.Clean(m.Target)] = true
 	}
 	var refs []api.FileRef
@@ -92,15 +93,17 @@ func (c *converter) serviceFiles(at string, in types.ServiceConfig, mounts []api
 			if !ok {
 				continue
 			}
-			first, taken := index[ref.Target]
+			first, taken := index[ref.Place()]
 			switch {
+			case ref.IsVariable() && task.Sets(ref.Variable):
+				c.failAt(at+"."+variableKey, "the variable "+ref.Variable+" is also set by environment or env_file", "remove it there")
 			case mounted[ref.Target]:
 				c.warnAt(at, "ignored, because a volume is mounted at "+ref.Target, "remove one of them")
 			case taken:
 				c.warnAt(at, fmt.Sprintf("hides the %s %s, which has the same target %s", refs[first].Class, refs[first].Name, ref.Target), "remove one of them")
 				refs[first] = ref
 			default:
-				index[ref.Target] = len(refs)
+				index[ref.Place()] = len(refs)
 				refs = append(refs, ref)
 			}
 		}
@@ -113,6 +116,9 @@ func (c *converter) fileRef(at string, class api.FileClass, in types.FileReferen
 	if !ok {
 		c.failAt(at, fmt.Sprintf("unknown %s %q", class, in.Source), fmt.Sprintf("declare it in the top-level %ss", class))
 		return api.FileRef{}, false
+	}
+	if _, isVariable := variableIn(in.Extensions); isVariable && class == api.ClassSecret {
+		return c.secretVariable(at, in, file.Name)
 	}
 	ref := api.FileRef{
 		Class: class, Name: file.Name, Target: class.DefaultTarget(in.Source), Mode: api.DefaultFileMode,
@@ -178,6 +184,7 @@ func (c *converter) files() {
 			spec := api.FileSpec{Class: class, Name: f.Name, Labels: plain(f.Labels), External: bool(f.External)}
 			if !spec.External {
 				spec.Data = c.content(at, class, f)
+				c.checkValues(at, spec)
 				c.traceFile(at, spec, f.Environment)
 			}
 			byName[f.Name] = spec

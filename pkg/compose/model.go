@@ -34,6 +34,7 @@ func loadModel(ctx context.Context, stack string, sources []Source, opts Options
 		profiles = []string{""} // as in docker compose, the empty profile is the default one
 	}
 	var model *types.Project
+	hasVariables := files.hasSecretVariables()
 	_, err := overheard.to(func() (err error) { // the scan has reported unset variables
 		model, err = loader.LoadWithContext(ctx, details, func(o *loader.Options) {
 			o.SetProjectName(stack, true)
@@ -41,6 +42,9 @@ func loadModel(ctx context.Context, stack string, sources []Source, opts Options
 			o.SkipConsistencyCheck = true   // the conversion checks, with line numbers
 			o.SkipResolveEnvironment = true // done below, with line numbers
 			o.SkipResolveLabels = true
+			if hasVariables {
+				numberSources(o)
+			}
 		})
 		if err != nil || opts.Enable == "" {
 			return err
@@ -52,6 +56,9 @@ func loadModel(ctx context.Context, stack string, sources []Source, opts Options
 		return nil, files.refusal(files.modelProblems(err))
 	}
 	jobsAsServices(model)
+	if hasVariables {
+		mergeSecrets(model)
+	}
 	files.confirmResets(model)
 	for _, name := range api.SortedKeys(model.Services) {
 		service := model.Services[name]

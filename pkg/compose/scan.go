@@ -292,7 +292,7 @@ func (s *scan) key(key, value *yaml.Node, path, pattern string) {
 			}
 		case extension:
 			if !s.strayRule(key, value, at, pattern) && strings.ReplaceAll(strings.ToLower(name), "_", "-") == "x-orch" {
-				s.warn(key, at, "ignored", "orch reads x-orch, in lower case, directly under a service, a port or a volume, and at the top of the file")
+				s.warn(key, at, "ignored", "orch reads x-orch, in lower case, directly under a service, a port, a volume or a service's secret, and at the top of the file")
 			}
 			return
 		default:

@@ -23,7 +23,7 @@ func (s Server) ProtectionOn(volume string) (p Protection) {
 	if m := s.data.Mount; m.Subpath != "" || strings.HasPrefix(m.Target, "/bitnami/") {
 		return Protection{}
 	}
-	if len(s.Product.logins) == 0 || slices.ContainsFunc(s.spec.Env, s.Product.isLogin) {
+	if s.hasLogin() {
 		p.Dump = s.Product.preset
 	}
 	p.FlushesCommits = !mayChangeFlushes(s.spec)
@@ -34,10 +34,16 @@ func (s Server) hasOfficialImage() bool {
 	return s.hasCommonImage && slices.Contains(s.Product.official, imageName(s.spec.Image))
 }
 
-// isLogin reports whether a variable, as NAME=VALUE, gives the preset a login.
-func (p *Product) isLogin(variable string) bool {
-	name, value, _ := strings.Cut(variable, "=")
-	return value != "" && slices.Contains(p.logins, strings.TrimSuffix(name, "_FILE"))
+// hasLogin reports whether the preset needs no login, or finds one in the task's variables.
+func (s Server) hasLogin() bool {
+	names := s.spec.SecretVariables()
+	for _, variable := range s.spec.Env {
+		if name, value, _ := strings.Cut(variable, "="); value != "" {
+			names = append(names, name)
+		}
+	}
+	isLogin := func(name string) bool { return slices.Contains(s.Product.logins, strings.TrimSuffix(name, "_FILE")) }
+	return len(s.Product.logins) == 0 || slices.ContainsFunc(names, isLogin)
 }
 
 var (
@@ -51,7 +57,7 @@ var (
 
 func mayChangeFlushes(spec *api.TaskSpec) bool {
 	namesSetting := func(word string) bool { return containsAny(withHyphens.Replace(strings.ToLower(word)), flushSettings) }
-	return slices.ContainsFunc(slices.Concat(spec.Entrypoint, spec.Command, spec.Env), namesSetting) ||
+	return slices.ContainsFunc(slices.Concat(spec.Entrypoint, spec.Command, spec.Env, spec.SecretVariables()), namesSetting) ||
 		slices.ContainsFunc(spec.Mounts, func(m api.Mount) bool { return hasSettings(m.Target) }) ||
 		slices.ContainsFunc(spec.Files, func(f api.FileRef) bool { return hasSettings(f.Target) })
 }

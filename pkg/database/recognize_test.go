@@ -25,7 +25,7 @@ var productNames = map[*database.Product]string{
 // parseService returns the service with these keys, in a stack that has the volume s_db.
 func parseService(t *testing.T, keys string) *api.ServiceSpec {
 	t.Helper()
-	file := compose.Source{Name: "compose.yaml", Content: []byte("services: {db: {" + keys + "}}\nvolumes: {db: {}}")}
+	file := compose.Source{Name: "compose.yaml", Content: []byte("services: {db: {" + keys + "}}\nvolumes: {db: {}}\nsecrets: {pw: {external: true}}")}
 	project, err := compose.Load(t.Context(), "s", []compose.Source{file}, compose.Options{WorkingDir: "/srv"})
 	if err != nil {
 		t.Fatalf("%s: %v", keys, err)
@@ -60,6 +60,7 @@ func TestRecognize(t *testing.T) {
 
 		{`image: mysql:8.4, command: --skip-log-bin, environment: [MYSQL_ROOT_PASSWORD=x], volumes: [db:` + my + `]`, recognized{"mysql", certain, my, api.DumpMySQL}},
 		{`image: mariadb:11, environment: [MARIADB_ROOT_PASSWORD_FILE=/run/secrets/db], volumes: [db:` + my + `]`, recognized{"mysql", certain, my, api.DumpMySQL}},
+		{`image: mariadb:11, secrets: [{source: pw, x-orch: {env: MARIADB_ROOT_PASSWORD}}], volumes: [db:` + my + `]`, recognized{"mysql", certain, my, api.DumpMySQL}},
 		{`image: mariadb:11, environment: [MARIADB_RANDOM_ROOT_PASSWORD=1], volumes: [db:` + my + `]`, recognized{"mysql", certain, my, ""}},
 		{`image: registry.example.com:5000/mysql/mysql-server:8.0, command: [mysqld, --datadir, /db], volumes: [db:/db]`, recognized{"mysql", certain, "/db", ""}},
 		{`image: jc21/mariadb-aria, volumes: [db:` + my + `]`, recognized{"mysql", likely, my, ""}},

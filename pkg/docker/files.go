@@ -16,7 +16,7 @@ import (
 
 // A task's secrets and configs are files in a tmpfs of the task, named by their index in
 // the spec, and mounted read-only into the container. They exist only in memory and vanish
-// with the mount.
+// with the mount. A secret that is a variable is not mounted: see addSecretVariables.
 
 func (c *Config) filesDir(id api.TaskID) string { return filepath.Join(c.taskDir(id), "files") }
 
@@ -81,7 +81,7 @@ func mountMemory(dir string, contents [][]byte) error {
 }
 
 func writeRef(path string, ref api.FileRef, content []byte, owners owners) error {
-	if err := os.WriteFile(path, content, 0o600); err != nil {
+	if err := os.WriteFile(path, content, 0o600); err != nil || ref.IsVariable() {
 		return err
 	}
 	// Chown first: it clears bits of the mode.

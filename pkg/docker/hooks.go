@@ -53,7 +53,7 @@ func (e *Engine) Hook(ctx context.Context, id api.TaskID, name string, hook *api
 		}
 	}
 	if err == nil && !record.State.Done {
-		if record.State, err = e.advanceHook(ctx, record.Exec); record.State.Done {
+		if record.State, err = e.advanceHook(ctx, record.Exec, secretValues(app.Container.Config)); record.State.Done {
 			err = record.write(path)
 		}
 	}
@@ -72,7 +72,7 @@ func (e *Engine) createHook(ctx context.Context, container string, hook *api.Hoo
 }
 
 // advanceHook starts a command that has only been created, and returns the command's state.
-func (e *Engine) advanceHook(ctx context.Context, id string) (api.HookState, error) {
+func (e *Engine) advanceHook(ctx context.Context, id string, secrets api.SecretValues) (api.HookState, error) {
 	found, _ := e.hookOutput.Load(id)
 	out, attached := found.(*tail)
 	exec, err := e.cli().ExecInspect(ctx, id, client.ExecInspectOptions{})
@@ -82,7 +82,7 @@ func (e *Engine) advanceHook(ctx context.Context, id string) (api.HookState, err
 	case err != nil || exec.Running:
 		return api.HookState{}, err
 	case exec.PID == 0 && exec.ExitCode == 0 && (!attached || out.ended()): // a pause may have prevented the start
-		return api.HookState{}, e.startHook(ctx, id)
+		return api.HookState{}, e.startHook(ctx, id, secrets)
 	case exec.PID == 0 && exec.ExitCode == 0:
 		return api.HookState{}, nil // the engine is still starting it
 	}
@@ -105,13 +105,13 @@ const outputPatience = time.Second
 const outputMemory = time.Minute
 
 // startHook starts a command, and collects its output in the background.
-func (e *Engine) startHook(ctx context.Context, id string) error {
+func (e *Engine) startHook(ctx context.Context, id string, secrets api.SecretValues) error {
 	conn, err := e.cli().ExecAttach(context.WithoutCancel(ctx), id, client.ExecAttachOptions{})
 	if err != nil {
 		return err
 	}
 	e.watchOutput(ctx, id, &conn.HijackedResponse)
-	out := &tail{done: make(chan struct{})}
+	out := &tail{Output: crash.Output{Secrets: secrets}, done: make(chan struct{})}
 	e.hookOutput.Store(id, out)
 	go func() {
 		defer close(out.done)

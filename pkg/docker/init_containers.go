@@ -78,8 +78,9 @@ func (e *Engine) runToEnd(ctx context.Context, t *api.Task, opts client.Containe
 
 // lastWords returns a colon and the end of a container's output, or "" if there is none.
 func (e *Engine) lastWords(ctx context.Context, container string) string {
-	var out crash.Output
-	if e.output(ctx, container, api.LogOptions{Tail: crash.Lines}, &out, &out) != nil {
+	secrets, err := e.secretValuesOf(ctx, container)
+	out := crash.Output{Secrets: secrets}
+	if err != nil || e.output(ctx, container, api.LogOptions{Tail: crash.Lines}, &out, &out) != nil {
 		return ""
 	}
 	return strings.TrimSuffix(": "+out.Quote(), ": ")

@@ -51,6 +51,9 @@ func (c *Config) labels(t *api.Task, role string) map[string]string {
 	l[LabelStack] = t.Stack
 	l[LabelSlot] = strconv.Itoa(t.Slot)
 	l[LabelRole] = role
+	if names := t.Spec.SecretVariables(); len(names) > 0 && role != RoleSandbox {
+		l[api.LabelSecretVariables] = strings.Join(names, " ")
+	}
 	return l
 }
 

@@ -36,6 +36,9 @@ func (c *Config) application(t *api.Task, image string) (client.ContainerCreateO
 		Healthcheck: healthcheck(spec.Health),
 		StopSignal:  spec.StopSignal,
 	}
+	if err := c.addSecretVariables(t, cfg); err != nil {
+		return client.ContainerCreateOptions{}, err
+	}
 	if spec.Attended != nil {
 		cfg.Entrypoint, cfg.Cmd, cfg.StdinOnce = spec.Attended.Entrypoint, spec.Attended.Command, true
 	}
@@ -132,6 +135,9 @@ func (c *Config) mounts(t *api.Task) ([]mount.Mount, error) {
 		out = append(out, em)
 	}
 	for i, f := range t.Spec.Files {
+		if f.IsVariable() {
+			continue
+		}
 		taken[f.Target] = true
 		out = append(out, mount.Mount{Type: mount.TypeBind, Source: c.filePath(t.ID, i), Target: f.Target, ReadOnly: true})
 	}

@@ -74,6 +74,8 @@ func (e *Engine) states(ctx context.Context, labels ...string) (map[api.TaskID]a
 				s.NetworkMode = api.NetworkMode(c.Labels[labelNetwork])
 			} else {
 				addApplication(&s, c.ID, res.Container.State)
+				s.Secrets = secretValues(res.Container.Config)
+				s.HealthOutput, s.Error = s.Secrets.HideIn(s.HealthOutput), s.Secrets.HideIn(s.Error)
 				e.addPauses(&s, id, &res.Container)
 				_, s.Attended = e.attended.Load(id)
 				s.AnonymousVolumes = anonymousTargets(res.Container.Mounts)

@@ -76,6 +76,11 @@ func mergedTask(current, was, next *api.TaskSpec) api.TaskSpec {
 	}
 	out.Mounts = mergedList(current.Mounts, was.Mounts, next.Mounts, mountKey)
 	out.Files = mergedList(current.Files, was.Files, next.Files, fileKey)
+	for _, f := range current.Files {
+		if f.IsVariable() && !slices.Contains(out.Files, f) { // Docker's types do not show it
+			out.Files = append(out.Files, f)
+		}
+	}
 	for i, f := range out.Files { // Docker's types show the task's user as 0
 		out.Files[i].TaskUser, out.Files[i].TaskGroup = f.TaskUser && f.UID == 0, f.TaskGroup && f.GID == 0
 	}

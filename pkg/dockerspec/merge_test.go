@@ -191,3 +191,24 @@ func TestUpdateGivesAFileAnOwner(t *testing.T) {
 		t.Errorf("got %+v, %v; want %+v", got.Task.Files, err, want)
 	}
 }
+
+// Docker's types cannot show a secret that is a variable, and no update through them loses it.
+func TestUpdateKeepsSecretVariables(t *testing.T) {
+	variable := api.FileRef{Class: api.ClassSecret, ID: "1", Name: "key", Variable: "KEY"}
+	current := compose.DefaultSpec()
+	current.Name, current.Task.Image = "web", "web:1"
+	current.Task.Files = []api.FileRef{variable, {Class: api.ClassSecret, ID: "1", Name: "key", Target: "/key"}}
+	shown := View(&current, "")
+	expect(t, "the number of shown secrets", len(shown.TaskTemplate.ContainerSpec.Secrets), 1)
+	next := readBack(t, shown)
+	next.TaskTemplate.ContainerSpec.Image = "web:2"
+	got, err := Update(&current, &shown, next)
+	if err != nil || !slices.Equal(got.Task.Files, current.Task.Files) {
+		t.Errorf("with a new image: %+v, %v", got.Task.Files, err)
+	}
+	next.TaskTemplate.ContainerSpec.Secrets = nil
+	got, err = Update(&current, &shown, next)
+	if err != nil || !slices.Equal(got.Task.Files, []api.FileRef{variable}) {
+		t.Errorf("without the file: %+v, %v", got.Task.Files, err)
+	}
+}

@@ -107,6 +107,9 @@ func containerSpec(t *api.TaskSpec) *swarm.ContainerSpec {
 		out.Ulimits = append(out.Ulimits, &container.Ulimit{Name: u.Name, Soft: u.Soft, Hard: u.Hard})
 	}
 	for _, f := range t.Files {
+		if f.IsVariable() { // Docker's types have no place for it
+			continue
+		}
 		uid, gid, mode := strconv.Itoa(int(f.UID)), strconv.Itoa(int(f.GID)), fs.FileMode(f.Mode)
 		if f.Class == api.ClassSecret {
 			out.Secrets = append(out.Secrets, &swarm.SecretReference{

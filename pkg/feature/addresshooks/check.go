@@ -36,7 +36,7 @@ func check(p *change.Plan) error {
 }
 
 func checkHook(p *change.Plan, spec *api.ServiceSpec) error {
-	for _, variable := range spec.Task.Env {
+	for _, variable := range slices.Concat(spec.Task.Env, spec.Task.SecretVariables()) {
 		if name, _, _ := strings.Cut(variable, "="); slices.Contains([]string{varAddresses, varEntrances, varIPv4, varIPv6}, name) {
 			return api.Errorf(api.CodeInvalid, "service %s: orch sets %s for an address hook: remove it from the environment", spec.Name, name)
 		}

@@ -34,7 +34,7 @@ var harmlessFields = map[string]string{
 	"ImagePin":      "Platform Platforms",
 	"RegistryAuth":  "Username Password Token",
 	"Mount":         "Target NoCopy SizeBytes Mode Shared",
-	"FileRef":       "Class Target UID GID Mode TaskUser TaskGroup Root ID", // the leader sets the ID by the name
+	"FileRef":       "Class Target UID GID Mode TaskUser TaskGroup Root Variable ID", // the leader sets the ID by the name
 	"Healthcheck":   "Test Interval Timeout Retries StartPeriod StartInterval",
 	"Resources":     "NanoCPUs MemoryBytes Pids",
 	"HostEntry":     "Name Addr",

@@ -127,6 +127,7 @@ func (s *Server) inspectContainer(w http.ResponseWriter, r *http.Request) error 
 		t := taskIn(s.view(r.Context()), labelled)
 		_, hostname := s.cfg.Engine.NamesOf(t.connected())
 		t.completeDetails(c, hostname)
+		hideSecretVariables(c)
 		s.hideTaskFiles(c, "Mounts")
 		s.hideTaskFiles(c, "HostConfig", "Mounts")
 	}
@@ -172,6 +173,22 @@ func (s *Server) hideTaskFiles(c object, path ...string) {
 	if mounts := field[[]object](c, path...); mounts != nil {
 		setField(c, slices.DeleteFunc(mounts, func(m object) bool { return s.cfg.Engine.IsTaskFile(field[string](m, "Source")) }), path...)
 	}
+}
+
+// hideSecretVariables hides the values of a container's variables that are secrets. Proxies and dashboards inspect
+// every container.
+func hideSecretVariables(c object) {
+	names := strings.Fields(field[string](c, "Config", "Labels", api.LabelSecretVariables))
+	if len(names) == 0 {
+		return
+	}
+	env := field[[]string](c, "Config", "Env")
+	for i, variable := range env {
+		if name, _, _ := strings.Cut(variable, "="); slices.Contains(names, name) {
+			env[i] = name + "=" + api.Hidden
+		}
+	}
+	setField(c, env, "Config", "Env")
 }
 
 // resolveHostname replaces a task's host name in a route with the name of its container. Programs inspect their own

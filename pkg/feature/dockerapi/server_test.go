@@ -41,6 +41,7 @@ var engineAnswers = map[string]string{
 	"/containers/web.1/json": `{"State":{"Running":true},"Future":1,"Config":{"ExposedPorts":{"53/udp":{}},"Labels":{"role":"task"}},"HostConfig":{"Future":1}}`,
 	"/containers/web/json":   `{"Name":"/web.1","State":{"Health":{"Status":"starting"}}}`,
 	"/containers/web.2/json": `{"State":{"Status":"exited"}}`,
+	"/containers/vault/json": `{"Config":{"Env":["A=x=y","B=plain","C=z"],"Labels":{"role":"task","orch.secret-variables":"A C"}}}`,
 	"/containers/net/json":   `{"Config":{"Labels":{"role":"sandbox"}}}`,
 	"/networks":              `[{"Name":"bridge","Scope":"local"},{"Name":"theirs","Scope":"swarm"}]`,
 	"/networks/bridge":       `{"Name":"bridge","Id":"b1","Scope":"local"}`,
@@ -278,5 +279,12 @@ func TestAnotherSwarmIsHidden(t *testing.T) {
 		if got := send(s, "GET "+path).Body.String(); strings.Contains(got, "theirs") || strings.Contains(got, "sandbox") || !strings.Contains(got, shown) {
 			t.Errorf("%s: %s", path, got)
 		}
+	}
+}
+
+func TestInspectHidesSecretVariables(t *testing.T) {
+	s, _ := worker(t)
+	if w := send(s, "GET /containers/vault/json"); !strings.Contains(w.Body.String(), `"Env":["A=(hidden)","B=plain","C=(hidden)"]`) {
+		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }

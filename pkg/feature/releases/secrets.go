@@ -32,7 +32,7 @@ func undoesFailure(p *change.Plan, secret change.OldSecret) bool {
 	}
 	return slices.ContainsFunc(before.Task.Files, func(ref api.FileRef) bool {
 		file := dataOf(snap, ref.ID)
-		return ref.Target == secret.Target && file != nil && bytes.Equal(file.Data, secret.Earlier.Data)
+		return ref.Place() == secret.Place && file != nil && bytes.Equal(file.Data, secret.Earlier.Data)
 	})
 }
 

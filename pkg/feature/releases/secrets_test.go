@@ -97,3 +97,20 @@ func TestKeepSecretsLeavesNothingToRollBack(t *testing.T) {
 		t.Errorf("the rollback: %v", err)
 	}
 }
+
+// Each variable keeps or gets back its own secret.
+func TestRollbackOfSecretVariables(t *testing.T) {
+	for command, rollback := range rollbacks {
+		for keepSecrets, want := range map[bool]string{false: "web:1 same web:1 secret:key", true: "web:1 same web:2"} {
+			c := newCluster(t)
+			for _, image := range []string{"web:1", "web:2"} {
+				d := withFile(withFile(deploy(service("web", image)), api.ClassSecret, "other", "same"), api.ClassSecret, "key", image)
+				for i, ref := range d.Services[0].Task.Files {
+					d.Services[0].Task.Files[i] = api.FileRef{Class: ref.Class, Name: ref.Name, Variable: strings.ToUpper(ref.Name)}
+				}
+				c.do(d)
+			}
+			equal(t, command, want, c.afterRollback(rollback(c, keepSecrets)))
+		}
+	}
+}

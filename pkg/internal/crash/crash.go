@@ -34,6 +34,9 @@ const gap = "..."
 
 // Output keeps the end of a program's output. It is safe for concurrent use.
 type Output struct {
+	// Secrets are hidden in the quote.
+	Secrets api.SecretValues
+
 	mu   sync.Mutex
 	text []byte
 }
@@ -74,7 +77,7 @@ func (o *Output) lines() (lines []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	text := plain.Colour.ReplaceAllString(strings.ToValidUTF8(string(o.text), ""), "")
-	for line := range strings.Lines(text) {
+	for line := range strings.Lines(o.Secrets.HideIn(text)) {
 		if line = strings.TrimRight(line, " \t\r\n"); line != "" {
 			lines = append(lines, api.Shortened(line, maxLine))
 		}

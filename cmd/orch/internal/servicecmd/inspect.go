@@ -87,7 +87,7 @@ func AddContainer(p *inspect.Page, t *api.TaskSpec) {
 		mounts = append(mounts, strings.Replace(text, "  ", " ", 1))
 	}
 	p.All(1, "Mounts", mounts)
-	p.All(1, "Secrets and configs", lists.Map(t.Files, func(f *api.FileRef) string { return fmt.Sprintf("%s %s at %s", f.Class, f.Name, f.Target) }))
+	p.All(1, "Secrets and configs", lists.Map(t.Files, func(f *api.FileRef) string { return fmt.Sprintf("%s %s at %s", f.Class, f.Name, f.Place()) }))
 	if h := t.Health; h != nil {
 		p.Add(1, "Health check", strings.Join(h.Test, " "))
 	}

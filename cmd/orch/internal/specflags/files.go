@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -11,15 +12,19 @@ import (
 )
 
 func fileUsage(class api.FileClass) string {
-	return fmt.Sprintf("add or replace a %s: `NAME`, or source=NAME,target=PATH,uid=N,gid=N,mode=0444", class)
+	usage := fmt.Sprintf("add or replace a %s: `NAME`, or source=NAME,target=PATH,uid=N,gid=N,mode=0444", class)
+	if class == api.ClassSecret {
+		usage += ", or source=NAME,env=VARIABLE"
+	}
+	return usage
 }
 
 // files describes a service's secrets, or its configs. A new file replaces a file of any class with the
-// same target. It has no ID: the managers choose the newest version.
+// same target or variable. It has no ID: the managers choose the newest version.
 func files(class api.FileClass) behaviour {
 	of := func(s *api.ServiceSpec) *[]api.FileRef { return &s.Task.Files }
 	list := items[api.FileRef]{
-		of: of, key: func(f api.FileRef) string { return f.Target },
+		of: of, key: api.FileRef.Place,
 		parse: single(func(text string) (api.FileRef, error) { return parseFileRef(class, text) }),
 	}.behaviour()
 	list.remove = func(s *api.ServiceSpec, name string) error {
@@ -49,10 +54,14 @@ func parseFileRef(class api.FileClass, text string) (api.FileRef, error) {
 	if !strings.Contains(text, "=") {
 		text = "source=" + text
 	}
+	isFile := false
 	for part := range strings.SplitSeq(text, ",") {
 		key, value, _ := strings.Cut(part, "=")
+		isFile = isFile || slices.Contains([]string{"target", "uid", "gid", "mode"}, key)
 		var err error
 		switch key {
+		case "env":
+			ref.Variable, err = value, api.ValidateVariableName(value)
 		case "source", "src":
 			ref.Name = value
 		case "target":
@@ -64,7 +73,7 @@ func parseFileRef(class api.FileClass, text string) (api.FileRef, error) {
 		case "mode":
 			ref.Mode, err = number(value, 8)
 		default:
-			err = fmt.Errorf("unknown key %q: give source, target, uid, gid or mode", key)
+			err = fmt.Errorf("unknown key %q: give source, target, uid, gid or mode, or env for a secret", key)
 		}
 		if err != nil {
 			return ref, err
@@ -72,6 +81,13 @@ func parseFileRef(class api.FileClass, text string) (api.FileRef, error) {
 	}
 	if ref.Name == "" {
 		return ref, fmt.Errorf("give the name of a %s", class)
+	}
+	if ref.IsVariable() {
+		if isFile {
+			return ref, fmt.Errorf("a variable has no target, uid, gid or mode: add the %s a second time for a file", class)
+		}
+		ref.Mode = 0
+		return ref, nil
 	}
 	ref.Target = cmp.Or(ref.Target, ref.Name)
 	if !path.IsAbs(ref.Target) {

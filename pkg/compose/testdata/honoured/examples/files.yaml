@@ -14,6 +14,7 @@ services:
       - {source: key}
       - {source: kept}
       - {source: older}
+      - {source: key, x-orch: {env: KEY}}
     tmpfs: /cache
     volumes:
       - {type: volume, source: data, target: /data, read_only: true, volume: {nocopy: true, subpath: part}}
