@@ -91,7 +91,7 @@ func (i *Store) ClaimBuild(ctx context.Context, built *api.BuiltImage) error {
 		return dockerd.Wrap("inspect image "+built.ID, err)
 	}
 	for _, step := range built.Added {
-		if step != image.ID {
+		if _, claimed := i.readClaim(step); !claimed && step != image.ID {
 			if err := i.writeClaim(step, claim{Step: true}); err != nil {
 				return err
 			}

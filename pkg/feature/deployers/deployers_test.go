@@ -52,7 +52,7 @@ func judgeWith(grants ...api.Grant) *judge {
 const refused = `
 	ClusterSettings UpdateCluster RotateGossipKey UnlockKey Backup BackupKey Authority RotateAuthority FinishRotation
 	Users AddUser UpdateUser RemoveUser UILink Admit JoinTokens RotateToken Nodes UpdateNode RemoveNode BreakIn EndBreakIn Rebalance
-	RetryCertificate ReplaceCertificates CertificateReplacement CreateNetwork RemoveNetwork CreateFile RemoveFile ImageBuilt PruneImages Builder DockerChange
+	RetryCertificate ReplaceCertificates CertificateReplacement CreateNetwork RemoveNetwork CreateFile RemoveFile PruneImages Builder DockerChange
 	Volumes ForgetVolume RemoveVolume Unmirror ExpireBackups VolumeBackups BackUpVolume VerifyBackup CancelCall StartTransfer WatchTransfer CancelTransfer
 	Stores CreateStore UpdateStore StoreKey RemoveStore NotifyTargets AddNotify RemoveNotify TestNotify
 	Addresses AddAddress RemoveAddress MoveAddress Diagnose Bypassed NetFrontends NetDrops NetFlows NetTrace Usage History
@@ -120,6 +120,8 @@ func TestRequests(t *testing.T) {
 		{api.CallRollBackStack.Path, &api.RollBackStackRequest{Stack: "blog"}, denied},
 		{api.CallPlanRollBack.Path, &api.RollBackStackRequest{Stack: "blog"}, denied},
 		{api.CallImageHolders.Path, &api.ImageRequest{ID: "blog-web"}, denied},
+		{api.CallImageBuilt.Path, &api.BuiltImage{ID: "blog-web"}, denied},
+		{api.CallImageBuilt.Path, &api.BuiltImage{ID: digest, Added: []string{"aaaa"}}, denied},
 		{api.CallImageCommit.Path, &api.ImageCommit{Name: "shop-web"}, ok},
 		{api.CallImageCommit.Path, &api.ImageCommit{Name: "nginx:next"}, denied},
 	} {
@@ -130,6 +132,15 @@ func TestRequests(t *testing.T) {
 		if got != tc.want {
 			t.Errorf("case %d, %s: %v, want %q", i, tc.path, j.err(), tc.want)
 		}
+	}
+}
+
+func TestBuildClaimsOnlyOwnNames(t *testing.T) {
+	j := judgeWith("image=ghcr.io/acme/shop")
+	built := &api.BuiltImage{ID: digest, Added: []string{digest}, Names: []string{"shop-web", "nginx:next", "blog-web", "ghcr.io/acme/shop:2"}}
+	rules[api.CallImageBuilt.Path].request(j, built)
+	if diff := cmp.Diff([]string{"shop-web", "ghcr.io/acme/shop:2"}, built.Names); diff != "" || j.err() != nil {
+		t.Errorf("%v (-want +got):\n%s", j.err(), diff)
 	}
 }
 

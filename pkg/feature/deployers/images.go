@@ -43,6 +43,20 @@ func (j *judge) imageName(image string) {
 	}
 }
 
+// imageBuilt judges the report of a build, after which a node may remove the image. A node heeds it only if it has the ID
+// of the node's engine, which only the users of that engine know. A name that the user may not give is left out, so
+// an image with that tag stays.
+func (j *judge) imageBuilt(built *api.BuiltImage) {
+	for _, id := range append([]string{built.ID}, built.Added...) {
+		j.imageID(id)
+	}
+	keep(&built.Names, func(name string) bool {
+		trial := newJudge(j.user, j.snap)
+		trial.imageName(name)
+		return trial.err() == nil
+	})
+}
+
 // imagesOf returns a task's spec, and one with the image of each step of pre_start.
 func imagesOf(t *api.TaskSpec) []api.TaskSpec {
 	images := []api.TaskSpec{*t}

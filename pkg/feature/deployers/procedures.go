@@ -23,6 +23,7 @@ func init() {
 	})
 
 	unary(api.CallImageHolders, func(j *judge, req *api.ImageRequest) { j.imageID(req.ID) }, harmless)
+	unary(api.CallImageBuilt, (*judge).imageBuilt, harmless)
 	unary(api.CallImageOffer, harmless, harmless)
 	allow[api.LayerUpload, api.Empty](api.CallImageUpload.Path, harmless, harmless) // a layer is checked against its digest
 	unary(api.CallImageCommit, func(j *judge, req *api.ImageCommit) { j.imageName(req.Name) }, harmless)

@@ -58,16 +58,15 @@ func (w *stackWatch) askCluster(cmd *cobra.Command, c *cli.Daemon) (*overview.Cl
 		return cluster, err
 	}
 	cluster.Services, cluster.Found = services.Services, services.Problems
-	nodes, err := cli.Call(cmd, c, api.CallNodes, &api.NodesRequest{})
-	if err == nil {
-		cluster.Nodes = nodes.Nodes
-		return cluster, nil
+	if !c.IsDeployer() {
+		var nodes *api.NodeList
+		if nodes, err = cli.Call(cmd, c, api.CallNodes, &api.NodesRequest{}); err == nil {
+			cluster.Nodes = nodes.Nodes
+			return cluster, nil
+		}
 	}
 	for _, name := range w.last.Down {
 		cluster.Nodes = append(cluster.Nodes, api.NodeEntry{Node: api.Node{Hostname: name, State: api.NodeDown}})
-	}
-	if api.CodeOf(err) == api.CodeDenied { // a deployer may not list nodes
-		return cluster, nil
 	}
 	return cluster, err
 }
