@@ -32,7 +32,7 @@ func (c *cluster) buildOnNodes(t *testing.T, dir string, deployed func()) {
 			t.Fatalf("%v\n%s", err, out)
 		}
 		deployed()
-		says(t, out, []string{"building on node " + node, "built_web: updated"})
+		says(t, out, []string{"built on node " + node, "built_web: updated"})
 		for _, task := range c.mustServe(t, "built_web") {
 			copied := filepath.Join(t.TempDir(), "greeting")
 			c.run(t, "n1", "cp", string(task.ID)+":/greeting", copied)

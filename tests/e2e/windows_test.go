@@ -47,7 +47,7 @@ func TestWindows(t *testing.T) {
 		"conf/site.txt": "one\r\n", "conf/ignored.txt": "",
 	})
 	w.fail(t, `C:\shop\conf is a path of Windows`, "deploy", "-c", "bind.yaml")
-	says(t, w.do(t, "deploy"), []string{"building on node n1", "shop_web: created"})
+	says(t, w.do(t, "deploy"), []string{"built on node n1", "shop_web: created"})
 	w.do(t, "service", "logs", "shop_web")
 	w.do(t, "cluster", "backup", `C:\shop\state.backup`)
 	t.Run("exec", w.testExec)

@@ -34,7 +34,7 @@ func New(store *images.Store) *Builder { return &Builder{images: store} }
 func (e *Builder) cli() *client.Client { return e.images.Connection().Client() }
 
 // Build builds an image, shows the progress on out as `docker build` does, and returns the
-// image's ID. An engine without BuildKit uses its classic builder, after a warning on out.
+// image's ID. An engine without BuildKit uses its classic builder, and says why on out.
 func (e *Builder) Build(ctx context.Context, b *api.ImageBuild, out io.Writer) (id string, err error) {
 	op := "build image " + b.Name
 	if err := CheckContext(b); err != nil {
@@ -51,7 +51,10 @@ func (e *Builder) Build(ctx context.Context, b *api.ImageBuild, out io.Writer) (
 		if keys := onlyBuildKit(b); len(keys) > 0 {
 			return "", fmt.Errorf("%s: %s, and build.%s needs BuildKit", op, why, strings.Join(keys, ", build."))
 		}
-		fmt.Fprintf(out, "warning: image %s: %s. The classic builder is used, which does not support `RUN --mount`, here-documents and cache_to\n", b.Name, why)
+		fmt.Fprintf(out, "image %s: %s. The classic builder is used, which does not support `RUN --mount` and here-documents\n", b.Name, why)
+		if len(b.CacheTo) > 0 {
+			fmt.Fprintln(out, warningPrefix(b)+"cache_to ignored; "+why)
+		}
 		if err = e.buildClassic(ctx, b, out); err != nil {
 			err = explain(b, err)
 		}
@@ -65,6 +68,11 @@ func (e *Builder) Build(ctx context.Context, b *api.ImageBuild, out io.Writer) (
 	}
 	return e.images.IDOf(ctx, image)
 }
+
+// IsWarning reports whether a line of a build's progress names a setting that the engine has ignored.
+func IsWarning(b *api.ImageBuild, line string) bool { return strings.HasPrefix(line, warningPrefix(b)) }
+
+func warningPrefix(b *api.ImageBuild) string { return "warning: image " + b.Name + ": " }
 
 // builder returns the engine's BuildKit, or the reason to use the classic builder.
 func (e *Builder) builder(ctx context.Context, b *api.ImageBuild) (kit *buildKit, why string, err error) {

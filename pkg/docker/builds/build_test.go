@@ -169,7 +169,7 @@ func TestBuildWithoutBuildKit(t *testing.T) {
 	if _, err := classic.Build(t.Context(), b, &said); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"warning: image " + b.Name + ": the engine's BuildKit does not answer (", "received 404", "Step 2/2 : COPY data /data"} {
+	for _, want := range []string{"image " + b.Name + ": the engine's BuildKit does not answer (", "received 404", "Step 2/2 : COPY data /data"} {
 		if !strings.Contains(said.String(), want) {
 			t.Errorf("no %q in %s", want, said.String())
 		}

@@ -74,7 +74,7 @@ func (k *buildKit) build(ctx context.Context, b *api.ImageBuild, out io.Writer) 
 		return err
 	}
 	for _, w := range warnings {
-		fmt.Fprintf(out, "warning: image %s: %s\n", b.Name, w)
+		fmt.Fprintln(out, warningPrefix(b)+w)
 	}
 	mode := progressui.DisplayMode(os.Getenv("BUILDKIT_PROGRESS"))
 	if mode == progressui.TtyMode { // fails unless out is a terminal
@@ -133,11 +133,7 @@ func explain(b *api.ImageBuild, err error) error {
 	if noGit.MatchString(msg) {
 		msg += "\nInstall git on the Docker Engine's machine: the engine fetches git URLs with it"
 	}
-	text := b.Inline
-	if text == "" && !remoteContext(b.Context) {
-		data, _ := os.ReadFile(dockerfilePath(b))
-		text = string(data)
-	}
+	text := dockerfileText(b)
 	if line := syntaxLine.FindStringSubmatch(text); line != nil && strings.Contains(msg, strings.SplitN(line[1], ":", 2)[0]) {
 		msg += fmt.Sprintf("\nThe `# syntax=` line of the Dockerfile makes the engine pull %s to read the file. Remove the line to use the engine's own parser", line[1])
 	}
