@@ -39,7 +39,7 @@ loses its quorum. Volumes are still checked.`,
 					fmt.Fprintln(cmd.ErrOrStderr(), "orch: warning:", p.Warning)
 				}
 				if p.Line != "" {
-					terminal.ShowLine(cmd.OutOrStdout(), humanize.OneLine(p.Line, 100), p.Left)
+					terminal.ShowLine(cmd.OutOrStdout(), humanize.FirstLine(p.Line), p.Left)
 				}
 				return nil
 			})

@@ -106,15 +106,15 @@ func (w *Flags) Await(cmd *cobra.Command, c *cli.Daemon, g Goal) error {
 		limit.allowCanary(g.canaryWait(status))
 		screen.show(status)
 		if warnings := watch.newWarnings(status); len(warnings) > 0 {
-			cli.PrintWarnings(cmd, warnings)
-			screen.lines = nil // continue below the warnings
+			screen.interrupt(func() { cli.PrintWarnings(cmd, warnings) })
 		}
 	}
 	watch.outage.Tell = func(line string) {
-		fmt.Fprintln(cmd.ErrOrStderr(), line)
-		screen.lines = nil // continue below that line
+		screen.interrupt(func() { fmt.Fprintln(cmd.ErrOrStderr(), line) })
 	}
+	stopReminding := screen.remind(ctx)
 	err = watch.run(ctx, client)
+	stopReminding()
 	switch {
 	case err == nil:
 		warnImageVolumes(cmd, c, g, watch.last.Services)

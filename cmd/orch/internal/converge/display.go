@@ -1,36 +1,45 @@
 package converge
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
 	"github.com/orch-dev/orch/cmd/orch/internal/terminal"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/wait"
 )
 
-// display shows the state of services: on a terminal as lines that are overwritten, else as a new
-// line for each change.
+// display shows the state of services: on a terminal as lines that are overwritten, else in a journal. It is safe for
+// concurrent use.
 type display struct {
-	out   io.Writer
-	start time.Time
-	goal  Goal
-	known map[string]api.ServiceStatus // by service
-	said  map[string]bool              // the lines about causes so far
-	stale map[string]bool              // reasons from before a repair, which are not shown
-	lines []string                     // lines on the terminal to overwrite
+	mu      sync.Mutex
+	out     io.Writer
+	goal    Goal
+	known   map[string]api.ServiceStatus // by service
+	stale   map[string]bool              // reasons from before a repair, which are not shown
+	lines   []string                     // lines on the terminal to overwrite
+	journal *journal                     // nil on a terminal
 }
 
 func newDisplay(out io.Writer, start time.Time, g Goal) *display {
-	return &display{out: out, start: start, goal: g, known: make(map[string]api.ServiceStatus), said: make(map[string]bool), stale: make(map[string]bool)}
+	p := &display{out: out, goal: g, known: make(map[string]api.ServiceStatus), stale: make(map[string]bool)}
+	if !terminal.Redraws(out) {
+		p.journal = &journal{out: out, start: start, goal: g, entries: make(map[string]*entry)}
+	}
+	return p
 }
 
 func (p *display) show(status *api.StackStatus) {
-	var all, news []api.ServiceStatus
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	var all []api.ServiceStatus
 	for _, s := range status.Services {
 		before, seen := p.known[s.Name]
 		if !seen && s.Failures > 0 && p.goal.Services[s.Name] == api.AimRepaired {
@@ -46,35 +55,38 @@ func (p *display) show(status *api.StackStatus) {
 		if seen && onlyUnacknowledged(before, s) {
 			s = before
 		}
-		isNews := !p.expected(s)
-		if seen {
-			isNews = state(s) != state(before)
-		}
-		if isNews && !p.repeatsCause(s, before) {
-			news = append(news, s)
+		if p.journal != nil {
+			p.journal.note(s, !seen && p.expected(s))
 		}
 		p.known[s.Name], all = s, append(all, s)
 	}
-	if terminal.Redraws(p.out) {
+	if p.journal == nil {
 		height, width := terminal.Size(p.out)
 		p.draw(screen(all, height, width))
-		return
-	}
-	for _, s := range news {
-		fmt.Fprintf(p.out, "%5.1fs  %s: %s\n", time.Since(p.start).Seconds(), s.Name, state(s))
 	}
 }
 
-// repeatsCause reports whether a status only says again what an earlier line has said: each retry of a task waits and
-// fails for the same reason.
-func (p *display) repeatsCause(s, before api.ServiceStatus) bool {
-	if s.Converged || (s.Reason == "" && before.Failures == 0) {
-		return false
+// interrupt runs a function that prints other lines. The display continues below them.
+func (p *display) interrupt(write func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	write()
+	p.lines = nil
+}
+
+// remind makes the journal tell of slow services, also while no status arrives, until stop is called.
+func (p *display) remind(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() {
+		for p.journal != nil && wait.Sleep(ctx, time.Second) {
+			p.interrupt(p.journal.tellOfSlow)
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
 	}
-	line := s.Name + state(s)
-	isRepeated := p.said[line]
-	p.said[line] = true
-	return isRepeated
 }
 
 // expected reports whether the first status of a service follows from what the command has printed: a
@@ -133,9 +145,6 @@ func running(s api.ServiceStatus) string {
 	return fmt.Sprintf("%d of %d run", s.UpToDate, s.Desired)
 }
 
-// maxReason limits a reason in a line of progress.
-const maxReason = 140
-
 // state describes a service's progress.
 func state(s api.ServiceStatus) string {
 	text := running(s)
@@ -155,9 +164,9 @@ func state(s api.ServiceStatus) string {
 	case s.Converged:
 		return text + ", done"
 	case s.Reason != "":
-		return text + ", " + humanize.OneLine(s.Reason, maxReason)
+		return text + ", " + humanize.FirstLine(s.Reason)
 	case s.Stopping != "":
-		return text + ", " + humanize.OneLine(s.Stopping, maxReason)
+		return text + ", " + humanize.FirstLine(s.Stopping)
 	case finished(s) == s.Desired:
 		return text + ", stopping old tasks"
 	}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 	"unicode/utf8"
 
@@ -65,7 +66,16 @@ func TestProgressFitsTerminal(t *testing.T) {
 	}
 }
 
-// Without a terminal, each line tells of a change.
+// told returns the lines of a journal, without their times.
+func told(out *bytes.Buffer) (lines []string) {
+	for line := range strings.Lines(out.String()) {
+		_, text, _ := strings.Cut(strings.TrimSpace(line), "s  ")
+		lines = append(lines, text)
+	}
+	return lines
+}
+
+// Without a terminal, quick steps get no line, and neither does a new leader's ignorance.
 func TestProgressShowsChanges(t *testing.T) {
 	var out bytes.Buffer
 	p := newDisplay(&out, time.Now(), Goal{Goal: api.Goal{Services: map[string]api.Aim{"web": api.AimChanged, "db": api.AimUnchanged}}})
@@ -80,14 +90,35 @@ func TestProgressShowsChanges(t *testing.T) {
 		web := api.ServiceStatus{Name: "web", Desired: 2, Running: step.running, UpToDate: step.upToDate, Converged: step.upToDate == 2}
 		p.show(&api.StackStatus{Services: []api.ServiceStatus{db, web}})
 	}
-	var got []string
-	for line := range strings.Lines(out.String()) {
-		_, text, _ := strings.Cut(strings.TrimSpace(line), "s  ")
-		got = append(got, text)
-	}
-	if diff := cmp.Diff([]string{"web: 1 of 2 run", "web: 0 of 2 run", "web: 2 of 2 run, done"}, got); diff != "" {
+	if diff := cmp.Diff([]string{"web: 2 of 2 run, done"}, told(&out)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
+}
+
+// A wait for the same deploy is told if it lasts, and any other reason at once. Each is told once, and is not cut.
+func TestProgressTellsOfDelays(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var out bytes.Buffer
+		p := newDisplay(&out, time.Now(), GoalOf(1, api.AimChanged, "web", "migrate"))
+		stop := p.remind(t.Context())
+		crash := "web.1: exited: " + strings.Repeat("long ", 50) + "error"
+		for _, step := range []struct {
+			reason   string
+			failures int
+			lasts    time.Duration
+		}{
+			{"waits for db to start", 0, 0}, {"waits for migrate to start", 0, 5 * time.Second}, {"waits for migrate to complete", 0, time.Hour},
+			{crash + "\n  at main.js", 1, 0}, {"", 1, 0}, {crash, 2, time.Hour},
+		} {
+			p.show(&api.StackStatus{Services: []api.ServiceStatus{{Name: "web", Desired: 1, Reason: step.reason, Failures: step.failures}}})
+			time.Sleep(step.lasts)
+		}
+		stop()
+		want := []string{"web: 0 of 1 run, waits for db to start", "web: 0 of 1 run, waits for migrate to complete", "web: 0 of 1 run, " + crash}
+		if diff := cmp.Diff(want, told(&out)); diff != "" {
+			t.Errorf("(-want +got):\n%s", diff)
+		}
+	})
 }
 
 func TestProgressWords(t *testing.T) {

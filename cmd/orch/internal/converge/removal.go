@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -67,7 +66,7 @@ func removalProgress(name string, left []api.TaskEntry) string {
 			names = append(names, overview.TaskName(&t)+" on "+cmp.Or(t.NodeName, "no node"))
 		}
 	}
-	return fmt.Sprintf("%s: waiting for the removal of %s", name, humanize.OneLine(strings.Join(lists.Union(names), ", "), 100))
+	return fmt.Sprintf("%s: waiting for the removal of %s", name, humanize.Some(lists.Union(names)))
 }
 
 // WarnOrphans names the lost nodes that have not confirmed the end of these tasks.

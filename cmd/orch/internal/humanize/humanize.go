@@ -2,6 +2,7 @@
 package humanize
 
 import (
+	"fmt"
 	"strings"
 	"time"
 
@@ -26,13 +27,19 @@ func Age(then time.Time) string {
 // Minute formats a time to the minute.
 func Minute(t time.Time) string { return t.Local().Format("2006-01-02 15:04") }
 
-// OneLine shortens a message to a table cell of at most that many characters.
-func OneLine(s string, most int) string {
-	s = plain.Visible(strings.Join(strings.Fields(s), " "))
-	if r := []rune(s); len(r) > most {
-		return string(r[:most-3]) + "..."
+// FirstLine returns the first line of a message, for a line of progress. Further lines are a container's output.
+func FirstLine(message string) string {
+	line, _, _ := strings.Cut(strings.TrimSpace(message), "\n")
+	return plain.Visible(strings.Join(strings.Fields(line), " "))
+}
+
+// Some lists the first names for a line of progress, and counts the others.
+func Some(names []string) string {
+	const most = 4
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
 	}
-	return s
+	return strings.Join(names, ", ")
 }
 
 // WaitingFor names the nodes that a command waits for, "" if there are none.
@@ -40,7 +47,7 @@ func WaitingFor(nodes []string) string {
 	if len(nodes) == 0 {
 		return ""
 	}
-	return ", waiting for " + OneLine(strings.Join(nodes, ", "), 60)
+	return ", waiting for " + Some(nodes)
 }
 
 // Indented indents all lines but the first, so that no line of a container's output looks

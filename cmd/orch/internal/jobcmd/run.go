@@ -112,7 +112,7 @@ func chosenRun(job *api.ServiceEntry, args []string) (*api.JobRun, error) {
 
 func outcome(run *api.JobRun) string {
 	if run.State == api.RunFailed {
-		return "failed: " + humanize.OneLine(run.Message, 300)
+		return "failed: " + humanize.FirstLine(run.Message)
 	}
 	return string(run.State)
 }
@@ -173,7 +173,7 @@ func (w watcher) print(l *logs.Flags, wait bool) error {
 			why = "queued behind other runs"
 		}
 		if wait && why != "" && why != said {
-			fmt.Fprintf(w.cmd.ErrOrStderr(), "%s: run %d: %s\n", w.job, w.number, humanize.OneLine(why, 300))
+			fmt.Fprintf(w.cmd.ErrOrStderr(), "%s: run %d: %s\n", w.job, w.number, humanize.FirstLine(why))
 			said = why
 		}
 		return hasOutput || run.State.Ended() || !wait, err

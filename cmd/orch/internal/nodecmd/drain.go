@@ -323,7 +323,7 @@ func awaitAddresses(cmd *cobra.Command, c *cli.Daemon) error {
 // drainProgress names the tasks left on a node. A task without another suitable node stays: after
 // a while, the line says how to find the reason.
 func drainProgress(node string, left []string, waited time.Duration) string {
-	line := fmt.Sprintf("%s: %s left, %s", node, overview.Counted(len(left), "task"), humanize.OneLine(strings.Join(left, ", "), 60))
+	line := fmt.Sprintf("%s: %s left, %s", node, overview.Counted(len(left), "task"), humanize.Some(left))
 	if waited > api.NoNodePatience {
 		line += fmt.Sprintf(" (see `orch why %s`)", left[0])
 	}
