@@ -136,7 +136,7 @@ func nodeEvents(before, n *api.Node, emit func(what, why string)) {
 	}
 	if n.Availability != before.Availability {
 		emit(map[api.Availability]string{
-			api.AvailabilityActive: "activated", api.AvailabilityPause: "paused", api.AvailabilityDrain: "drained",
+			api.AvailabilityActive: "activated", api.AvailabilityPause: "paused", api.AvailabilityDrain: "draining",
 		}[n.Availability], "")
 	}
 	if n.Role != before.Role {
@@ -168,7 +168,10 @@ func serviceEvents(before, svc *api.Service, emit func(what, why string)) {
 		emit("triggered", fmt.Sprintf("run %d: %s", run.Number, run.Trigger))
 	case before.HookRun != nil && svc.HookRun != nil && !slices.Equal(before.HookRun.Env, svc.HookRun.Env):
 		emit("triggered", "a holder or the entrances have changed")
-	case !reflect.DeepEqual(before.Spec, svc.Spec) && !rollsBack:
+	case rollsBack: // has the event of its state, below
+	case isRestart(before.Spec, svc.Spec):
+		emit(string(api.ActionRestarted), "")
+	case !reflect.DeepEqual(before.Spec, svc.Spec):
 		emit(label.EventUpdated, "")
 	}
 	if before.InCanary() && svc.Update.Running() && !svc.Update.IsRollback() && !svc.Update.Canary && svc.SpecVersion == before.SpecVersion {
@@ -181,6 +184,13 @@ func serviceEvents(before, svc *api.Service, emit func(what, why string)) {
 	if u := svc.Update; u != nil && u.State != api.UpdateRunning && (before.Update == nil || u.State != before.Update.State) {
 		emit(updateEvent(u), u.Message)
 	}
+}
+
+// isRestart reports whether a change replaces the tasks, and changes no setting.
+func isRestart(before, next api.ServiceSpec) bool {
+	isForced := next.Task.Forced > before.Task.Forced
+	next.Task.Forced = before.Task.Forced
+	return isForced && reflect.DeepEqual(before, next)
 }
 
 // updateEvent names the event for the new state of an update or a rollback.

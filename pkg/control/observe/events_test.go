@@ -42,12 +42,14 @@ func TestEventsOf(t *testing.T) {
 	}{
 		{nil, sameNode, []string{"node n1 joined: as a worker"}},
 		{sameNode, node(func(n *api.Node) { n.State = api.NodeDown }), []string{"node n1 down: "}},
-		{sameNode, node(func(n *api.Node) { n.Availability, n.Role = api.AvailabilityDrain, api.RoleManager }), []string{"node n1 drained: ", "node n1 promoted: "}},
+		{sameNode, node(func(n *api.Node) { n.Availability, n.Role = api.AvailabilityDrain, api.RoleManager }), []string{"node n1 draining: ", "node n1 promoted: "}},
 		{sameNode, node(func(n *api.Node) { n.Info.Kernel = "6.12" }), nil},
 		{sameNode, gone(sameNode), []string{"node n1 removed: "}},
 		{nil, sameService, []string{"service blog_web created: "}},
 		{sameService, service(func(s *api.Service) { s.Spec.Replicas = 3 }), []string{"service blog_web scaled: from 2 to 3 replicas"}},
 		{sameService, update(api.UpdateRunning, ""), []string{"service blog_web updated: "}},
+		{sameService, service(func(s *api.Service) { s.Spec.Task.Forced++ }), []string{"service blog_web restarted: "}},
+		{sameService, service(func(s *api.Service) { s.Spec.Task.Forced, s.Spec.Task.Image = 1, "web:2" }), []string{"service blog_web updated: "}},
 		{update(api.UpdateRunning, ""), update(api.UpdatePaused, "too much failed"), []string{"service blog_web update paused: too much failed"}},
 		{update(api.UpdateRunning, ""), service(func(s *api.Service) {
 			s.Update = &api.UpdateStatus{State: api.RollbackRunning, Message: "too much failed"}
