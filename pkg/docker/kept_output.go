@@ -39,15 +39,23 @@ func (e *Engine) keepOutput(ctx context.Context, id api.TaskID, container string
 	var o ending
 	err := e.output(ctx, container, api.LogOptions{Tail: keptLines + 1, Timestamps: true}, endingWriter{&o, "stdout"}, endingWriter{&o, "stderr"})
 	text := o.file()
-	if err != nil || len(text) == 0 || os.MkdirAll(e.cfg.OutputDir, 0o700) != nil {
+	if err != nil || os.MkdirAll(e.cfg.OutputDir, 0o700) != nil {
 		return
 	}
 	path := filepath.Join(e.cfg.OutputDir, string(id))
-	if err := os.WriteFile(path, text, 0o600); err != nil { // the disk may be full
+	if err := os.WriteFile(path, orBlankLine(text), 0o600); err != nil { // the disk may be full
 		_ = os.Remove(path)
 	} else if !bytes.Equal(text, o.text) || o.cut {
 		e.keepWholeLog(ctx, id, container)
 	}
+}
+
+// orBlankLine returns the file of a task that may have printed nothing. An empty file means that output was cut.
+func orBlankLine(text []byte) []byte {
+	if len(text) == 0 {
+		return []byte("\n")
+	}
+	return text
 }
 
 // ending collects the last output of a container in the format of the file.

@@ -142,6 +142,20 @@ func TestWholeLogOutlivesTheContainer(t *testing.T) {
 	}
 }
 
+// The log of a task that has printed nothing is empty, and not missing.
+func TestSilentTaskHasAnEmptyLog(t *testing.T) {
+	e := newEngine(t, func(c *Config) { c.OutputDir = t.TempDir() })
+	task := newTask("exit", "1")
+	startTask(t, e, task)
+	waitState(t, e, task.ID, "exited", exited)
+	if err := e.RemoveTask(t.Context(), task.ID); err != nil {
+		t.Fatal(err)
+	}
+	if got := outputs(t, e, task.ID, api.LogOptions{}); got != [2]string{} {
+		t.Errorf("the log has %q", got)
+	}
+}
+
 // A task is removed even if its output cannot be read or saved.
 func TestRemovalWithoutOutput(t *testing.T) {
 	taken := filepath.Join(t.TempDir(), "taken")
