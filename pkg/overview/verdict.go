@@ -93,7 +93,7 @@ func (c *Cluster) followsFromReboot(s *api.ServiceEntry, code api.ProblemCode) b
 
 // activity returns the standing of a service without a problem.
 func activity(status *api.ServiceStatus) (_ Standing, why string) {
-	why = OneLine(cmp.Or(status.Reason, status.Stopping))
+	why = FirstLine(cmp.Or(status.Reason, status.Stopping))
 	switch {
 	case status.Update.Running():
 		return Busy, cmp.Or(why, string(status.Update.State))
@@ -113,9 +113,9 @@ func taskProblem(s *api.ServiceEntry, c *Cluster, exited int) (code api.ProblemC
 	hidesWorse := status.Reboot.Displaced && (status.CrashLoops > 0 || exited > 0)
 	switch {
 	case status.Update.Paused():
-		return api.ProblemUpdatePaused, cmp.Or(status.Reason, "its update is paused")
+		return api.ProblemUpdatePaused, cmp.Or(FirstLine(status.Reason), "its update is paused")
 	case !status.Converged && (status.Failures > 0 || status.GaveUp):
-		return api.ProblemTasksFailing, cmp.Or(status.Reason, "its tasks fail")
+		return api.ProblemTasksFailing, cmp.Or(FirstLine(status.Reason), "its tasks fail")
 	case !status.Converged && status.Unplaceable && !hidesWorse:
 		return api.ProblemNoNode, cmp.Or(status.Reason, "no node suits its tasks")
 	case status.CrashLoops > 0:

@@ -1,6 +1,7 @@
 package overview
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"strings"
@@ -77,6 +78,17 @@ func portRange(first uint16, n int) string {
 
 // OneLine returns a message without line breaks.
 func OneLine(message string) string { return strings.Join(strings.Fields(message), " ") }
+
+// FirstLine returns the cause in a message about a failed task. Further lines are the task's output.
+func FirstLine(message string) string {
+	line, _, _ := strings.Cut(message, "\n")
+	return line
+}
+
+// Restarting says which tasks of a service a restart replaces.
+func Restarting(s api.RestartedService) string {
+	return cmp.Or(strings.Join(s.Tasks, ", "), s.Name) + ": restarting"
+}
 
 // Duration formats a duration in one unit: 40s, 4m, 3h, 2d.
 func Duration(d time.Duration) string {

@@ -51,6 +51,6 @@ func problem(svc *api.Service, now time.Time) api.Problem {
 	if svc.Spec.Job.NoManual {
 		remedy = fmt.Sprintf("its next run succeeds, or you pause it: `orch service scale %s=0`", name)
 	}
-	return of(api.ProblemJobFailed, last.Number, fmt.Sprintf("run %d of the job has failed: %s", last.Number, last.Message),
+	return of(api.ProblemJobFailed, last.Number, fmt.Sprintf("run %d of the job has failed: %s", last.Number, overview.FirstLine(last.Message)),
 		fmt.Sprintf("see `orch job logs %s %d`, and fix the cause. The job is broken until %s", name, last.Number, remedy))
 }

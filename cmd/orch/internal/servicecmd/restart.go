@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +12,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cliflag"
 	"github.com/orch-dev/orch/cmd/orch/internal/converge"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/overview"
 )
 
 func NewRestartCommand(c *cli.Daemon) *cobra.Command {
@@ -45,13 +45,11 @@ func Restart(cmd *cobra.Command, c *cli.Daemon, w *converge.Flags, req *api.Rest
 	cli.PrintWarnings(cmd, res.Warnings)
 	g := converge.GoalOf(res.Index, api.AimChanged)
 	for _, s := range res.Services {
-		what := s.Name
 		g.Services[s.Name] = api.AimChanged
 		if len(s.Tasks) > 0 {
-			what = strings.Join(s.Tasks, ", ")
 			g.Services[s.Name] = api.AimScaled
 		}
-		fmt.Fprintln(cmd.OutOrStdout(), what+": restarting")
+		fmt.Fprintln(cmd.OutOrStdout(), overview.Restarting(s))
 	}
 	if err := w.Await(cmd, c, g); err != nil || w.Detach {
 		return err
