@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"strconv"
+	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
@@ -74,12 +75,15 @@ func scaleService(client *rpc.Client, r *http.Request) (message, error) {
 }
 
 func restartService(client *rpc.Client, r *http.Request) (message, error) {
-	name := r.PathValue("name")
-	res, err := rpc.Do(r.Context(), client, api.CallRestart, &api.RestartRequest{Names: []string{name}})
+	res, err := rpc.Do(r.Context(), client, api.CallRestart, &api.RestartRequest{Names: []string{r.PathValue("name")}})
 	if err != nil {
 		return message{}, err
 	}
-	return message{Done: name + ": restarting", Warnings: res.Warnings}, nil
+	var lines []string
+	for _, s := range res.Services {
+		lines = append(lines, overview.Restarting(s))
+	}
+	return message{Done: strings.Join(lines, "\n"), Warnings: res.Warnings}, nil
 }
 
 func steerUpdate(client *rpc.Client, r *http.Request) (message, error) {
@@ -98,8 +102,11 @@ func steerUpdate(client *rpc.Client, r *http.Request) (message, error) {
 func setAvailability(to api.Availability, done string) action {
 	return func(client *rpc.Client, r *http.Request) (message, error) {
 		name := r.PathValue("name")
-		_, err := rpc.Do(r.Context(), client, api.CallUpdateNode, &api.UpdateNodeRequest{Node: name, Availability: to})
-		return message{Done: name + ": " + done}, err // the page of the plan has shown the warnings
+		res, err := rpc.Do(r.Context(), client, api.CallUpdateNode, &api.UpdateNodeRequest{Node: name, Availability: to})
+		if err != nil {
+			return message{}, err
+		}
+		return message{Done: name + ": " + done, Warnings: res.Warnings}, nil
 	}
 }
 
@@ -109,6 +116,9 @@ func rollBackStack(client *rpc.Client, r *http.Request) (message, error) {
 		return message{}, err
 	}
 	req := &api.RollBackStackRequest{Stack: r.PathValue("name"), To: to, Message: r.PostFormValue("message")}
-	_, err = rpc.Do(r.Context(), client, api.CallRollBackStack, req)
-	return message{Done: fmt.Sprintf("%s: rolling back to release %d", req.Stack, to)}, err
+	res, err := rpc.Do(r.Context(), client, api.CallRollBackStack, req)
+	if err != nil {
+		return message{}, err
+	}
+	return message{Done: fmt.Sprintf("%s: rolling back to release %d", req.Stack, to), Warnings: res.Warnings}, nil
 }

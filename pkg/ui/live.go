@@ -37,7 +37,7 @@ func (s *Server) follow(w http.ResponseWriter, r *http.Request, who Visitor, v v
 		return
 	}
 	if err := s.render(r, who, v, out); r.Context().Err() == nil {
-		_ = out.send(message{Error: err.Error()}) // the browser may have left
+		_ = out.send(message{Error: errorText(err)}) // the browser may have left
 	}
 }
 

@@ -67,6 +67,7 @@ type logLine struct {
 	Colour uint32
 	Parts  []textPart
 	Failed bool // a request with a 5xx response
+	Notice bool // see isNotice
 }
 
 type textPart struct {
@@ -186,10 +187,18 @@ func (s *lineSplitter) emit(line *api.LogChunk) {
 	if len(text) > maxLine {
 		text = strings.ToValidUTF8(text[:maxLine], "") + "…"
 	}
-	if parts := s.search(plain.Visible(plain.Colour.ReplaceAllString(text, ""))); parts != nil {
-		s.each(logLine{line.At, fmt.Sprint(line.TaskID, " ", line.Stderr), source, crc32.ChecksumIEEE([]byte(source)) % logColours, parts, failed})
+	text = plain.Visible(plain.Colour.ReplaceAllString(text, ""))
+	parts := s.search(text)
+	if parts == nil && isNotice(line) {
+		parts = []textPart{{Text: text}}
+	}
+	if parts != nil {
+		s.each(logLine{line.At, fmt.Sprint(line.TaskID, " ", line.Stderr), source, crc32.ChecksumIEEE([]byte(source)) % logColours, parts, failed, isNotice(line)})
 	}
 }
+
+// isNotice reports whether a manager has written a line, to say that output is missing. No search hides that.
+func isNotice(line *api.LogChunk) bool { return line.Stderr && line.At.IsZero() }
 
 // searchFor returns a function that splits a text at the occurrences of search, in any case. It returns
 // nil for a text without one.

@@ -19,6 +19,7 @@ func overviewView(v *visit) (string, any, error) {
 		Hidden           int
 		Risks            *riskList
 		Changes          []api.ClusterEvent
+		Release          *releaseRow
 		Services         table[*serviceRow]
 		Nodes            table[*nodeRow]
 		Running, Desired int
@@ -26,6 +27,7 @@ func overviewView(v *visit) (string, any, error) {
 		Problems: v.Problems,
 		Risks:    v.risks(),
 		Changes:  overview.Changes(v.Events, topChanges),
+		Release:  v.lastRelease(),
 		Services: v.serviceTable(v.Services, "cpu", topRows),
 		Nodes:    v.nodeTable(v.Nodes, "cpu", topRows),
 	}

@@ -18,6 +18,7 @@ const planAge = 3 * time.Second
 type proposal struct {
 	*api.Plan // nil: there is none yet, or Error says why not
 	Sections  []overview.Section
+	Refused   string // the lapses that the visitor must accept
 	Error     string
 }
 
@@ -31,9 +32,9 @@ func propose[Req any](v *visit, procedure api.UnaryCall[Req, api.Plan], req *Req
 	case errors.Is(err, errPending):
 		return proposal{}
 	case err != nil:
-		return proposal{Error: err.Error()}
+		return proposal{Error: errorText(err)}
 	}
-	return proposal{Plan: plan, Sections: overview.Consequences(&plan.Consequences)}
+	return proposal{Plan: plan, Sections: overview.Consequences(&plan.Consequences), Refused: withoutAcceptFlags(plan.Refusal)}
 }
 
 // drainView shows what a drain of a node would do.

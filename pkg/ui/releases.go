@@ -19,11 +19,16 @@ type releaseRow struct {
 	api.Release
 	Link    string
 	Health  health
-	Current bool // the newest of its stack
+	Current bool // its stack runs it
+	Partly  bool // it is current, but some of its services were rolled back
 }
 
 var outcomeHealth = map[api.ReleaseOutcome]health{
 	api.ReleaseRunning: busy, api.ReleaseSucceeded: good, api.ReleaseIncomplete: bad, api.ReleaseFailed: bad, api.ReleaseRolledBack: bad,
+}
+
+func newReleaseRow(r api.Release) *releaseRow {
+	return &releaseRow{Release: r, Link: fmt.Sprintf("/releases/%s/%d", url.PathEscape(r.Stack), r.Number), Health: cmp.Or(outcomeHealth[r.Outcome], idle)}
 }
 
 // releases returns the releases of a stack, or of all stacks, newest first.
@@ -33,16 +38,41 @@ func (v *visit) releases(stack string) ([]*releaseRow, error) {
 		return nil, err
 	}
 	var rows []*releaseRow
-	for i, r := range slices.Backward(list.Releases) {
-		rows = append(rows, &releaseRow{
-			Release: r, Link: fmt.Sprintf("/releases/%s/%d", url.PathEscape(r.Stack), r.Number), Health: cmp.Or(outcomeHealth[r.Outcome], idle),
-			Current: i == len(list.Releases)-1 || list.Releases[i+1].Stack != r.Stack,
-		})
+	hasCurrent := make(map[string]bool) // by stack
+	for _, r := range slices.Backward(list.Releases) {
+		row := newReleaseRow(r)
+		if !hasCurrent[r.Stack] && !v.isUndone(&r) {
+			hasCurrent[r.Stack] = true
+			row.Current, row.Partly = true, r.Outcome == api.ReleaseRolledBack
+		}
+		rows = append(rows, row)
 	}
 	if stack == "" { // within a stack the numbers count, whatever the leaders' clocks said
 		slices.SortStableFunc(rows, func(a, b *releaseRow) int { return b.At.Compare(a.At) })
 	}
 	return rows, nil
+}
+
+// isUndone reports whether all services that a release has changed were rolled back. The automatic rollback of a
+// service adds no release, and leaves the other services as they are.
+func (v *visit) isUndone(r *api.Release) bool {
+	stays := func(image api.ReleaseImage) bool {
+		s := find(v.Services, func(s *api.ServiceEntry) bool { return s.Spec.Name == image.Service })
+		if !image.Changed || s == nil || s.Update.IsRollback() {
+			return false
+		}
+		return s.Spec.Task.Image == image.Image && s.Spec.Task.Pin == image.Pin // a restart replaces the status of a rollback
+	}
+	return r.Outcome == api.ReleaseRolledBack && !slices.ContainsFunc(r.Images, stays)
+}
+
+// lastRelease returns the newest release of all stacks; nil if none is known.
+func (v *visit) lastRelease() *releaseRow {
+	list, _ := lately(v, api.CallReleases, &api.ReleasesRequest{}, refresh)
+	if len(list.Releases) == 0 {
+		return nil
+	}
+	return newReleaseRow(slices.MaxFunc(list.Releases, func(a, b api.Release) int { return a.At.Compare(b.At) }))
 }
 
 // checkImages marks the releases that cannot return, as soon as the nodes have answered.

@@ -211,7 +211,7 @@ var statuses = map[api.Code]int{
 func answer(w http.ResponseWriter, m message, err error) {
 	status := http.StatusOK
 	if err != nil {
-		m, status = message{Error: err.Error(), Accept: api.JoinLapseIDs(api.Unaccepted(err))}, cmp.Or(statuses[api.CodeOf(err)], http.StatusServiceUnavailable)
+		m, status = message{Error: errorText(err), Accept: api.JoinLapseIDs(api.Unaccepted(err))}, cmp.Or(statuses[api.CodeOf(err)], http.StatusServiceUnavailable)
 	}
 	writeMessage(w, status, m)
 }

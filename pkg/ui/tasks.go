@@ -39,7 +39,7 @@ func (v *visit) taskRows(req *api.TasksRequest) ([]*taskRow, error) {
 		t := &list.Tasks[i]
 		rows[i] = &taskRow{
 			TaskEntry: t, Label: overview.TaskName(t), State: string(t.Status.State),
-			Health: taskHealth(t), Note: overview.OneLine(overview.TaskNote(t)), Load: loads[t.ID],
+			Health: taskHealth(t), Note: overview.FirstLine(overview.TaskNote(t)), Load: loads[t.ID],
 		}
 		if t.Desired != api.DesiredRun && t.Status.State == api.TaskRunning {
 			rows[i].Note = "about to stop: " + t.Reason

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"html/template"
 	"net/url"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -23,7 +24,7 @@ var templates = sync.OnceValue(func() *template.Template {
 		"bytes": overview.Bytes, "counted": overview.Counted, "failed": overview.Failed, "ports": overview.Ports,
 		"cores": cores, "percent": percent, "rate": rate, "millis": millis, "share": overview.Percent,
 		"authority": overview.AuthorityName, "change": overview.FieldChange, "period": api.FormatPeriod,
-		"link": link, "phrases": phrases, "stamp": func(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) },
+		"firstLine": overview.FirstLine, "link": link, "phrases": phrases, "stamp": func(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) },
 	}).ParseFS(viewFiles, "views/*.html"))
 })
 
@@ -51,12 +52,17 @@ type phrase struct {
 	Command bool
 }
 
+// command matches a pair of backquotes in one line. The output of a task may have single ones.
+var command = regexp.MustCompile("`([^`\n]+)`")
+
 // phrases splits a message whose commands are in backquotes.
 func phrases(message string) (list []phrase) {
-	for i, text := range strings.Split(message, "`") {
-		list = append(list, phrase{Text: text, Command: i%2 == 1})
+	from := 0
+	for _, at := range command.FindAllStringSubmatchIndex(message, -1) {
+		list = append(list, phrase{Text: message[from:at[0]]}, phrase{Text: message[at[2]:at[3]], Command: true})
+		from = at[1]
 	}
-	return list
+	return append(list, phrase{Text: message[from:]})
 }
 
 func cores(n float64) string { return fmt.Sprintf("%.2f", n) }

@@ -27,10 +27,11 @@ const (
 	axeScript = "/var/cache/orch-tests/axe-core/axe.min.js"
 )
 
-// Tab is a browser with one tab. It confirms all questions, and fails the test on errors in scripts.
+// Tab is a browser with one tab. It confirms all questions, unless Decline says otherwise, and fails the test on errors in scripts.
 type Tab struct {
-	t   *testing.T
-	ctx context.Context
+	t        *testing.T
+	ctx      context.Context
+	declined chan chan string // has an element if the next question is to be declined
 }
 
 // Start starts a browser for the time of the test, in a network namespace unless that is empty. The
@@ -57,7 +58,7 @@ func Start(t *testing.T, netns string, hosts ...string) *Tab {
 		release()
 		t.Fatalf("start the browser: %v", err)
 	}
-	tab, watched := &Tab{t, ctx}, make(chan struct{})
+	tab, watched := &Tab{t, ctx, make(chan chan string, 1)}, make(chan struct{})
 	messages, dialogs := chromedp.Console(ctx), chromedp.Events(ctx, page.JavascriptDialogOpening)
 	go func() {
 		defer close(watched)
@@ -71,11 +72,11 @@ func Start(t *testing.T, netns string, hosts ...string) *Tab {
 		}
 	}()
 	go func() {
-		for _, err := range dialogs {
+		for dialog, err := range dialogs {
 			if err != nil {
 				return
 			}
-			_, _ = chromedp.Call(ctx, page.HandleJavaScriptDialog, page.HandleJavaScriptDialogParams{Accept: true}) // the click fails otherwise
+			tab.answer(dialog.Message)
 		}
 	}()
 	t.Cleanup(func() {
@@ -87,6 +88,34 @@ func Start(t *testing.T, netns string, hosts ...string) *Tab {
 	})
 	tab.Look(Wide, false)
 	return tab
+}
+
+// answer closes the dialog with a question.
+func (b *Tab) answer(question string) {
+	accept := true
+	select {
+	case asked := <-b.declined:
+		accept = false
+		asked <- question
+	default:
+	}
+	_, _ = chromedp.Call(b.ctx, page.HandleJavaScriptDialog, page.HandleJavaScriptDialogParams{Accept: accept}) // the click fails otherwise
+}
+
+// Decline calls act, declines the question that follows, and returns its text.
+func (b *Tab) Decline(act func()) string {
+	b.t.Helper()
+	asked := make(chan string, 1)
+	b.declined <- asked
+	act()
+	select {
+	case question := <-asked:
+		return question
+	case <-time.After(patience):
+		<-b.declined
+		b.t.Fatalf("no question after %v; the page says: %s", patience, b.Texts("main, #notice"))
+		return ""
+	}
 }
 
 // tempHome returns a directory for the time of the test. The browser's helpers, such as its crash
@@ -106,7 +135,7 @@ func tempHome(t *testing.T) string {
 }
 
 // For returns the same tab for a subtest.
-func (b *Tab) For(t *testing.T) *Tab { return &Tab{t, b.ctx} }
+func (b *Tab) For(t *testing.T) *Tab { return &Tab{t, b.ctx, b.declined} }
 
 func run[T any](b *Tab, action chromedp.Action[T]) T {
 	b.t.Helper()

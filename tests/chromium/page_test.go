@@ -23,6 +23,7 @@ func TestLargeCluster(t *testing.T) {
 		run  func(*testing.T, *simulated, *Tab)
 	}{
 		{"first paint", testFirstPaint}, {"changes", testChanges}, {"long lists", testLongLists}, {"map", testMap}, {"risks", testRisks},
+		{"back", testBack}, {"a link in the map", testMapLink}, {"a cut connection", testCutConnection},
 		{"keyboard", testKeyboard}, {"a new event", testNewEvent}, {"midnight", testMidnight}, {"texts stay text", testTexts},
 		{"odd states", testOddStates}, {"long names", testLongNames}, {"many problems", testManyProblems}, {"a log's backlog", testLogBacklog},
 	} {

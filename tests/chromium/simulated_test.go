@@ -2,114 +2,41 @@ package chromium
 
 import (
 	"context"
-	"crypto/rand"
-	"errors"
 	"fmt"
-	"log/slog"
 	"math"
-	"net"
 	"net/netip"
-	"os"
-	"path/filepath"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"github.com/orch-dev/orch/consensus"
-	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/control"
 	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/feature/frontdoor"
-	"github.com/orch-dev/orch/pkg/leader"
 	"github.com/orch-dev/orch/pkg/rpc"
-	"github.com/orch-dev/orch/pkg/seal"
-	"github.com/orch-dev/orch/pkg/ui"
 )
 
 // The size of the simulated cluster.
 const nodes, services, replicas = 50, 200, 10
 
-// simulated is a real manager with a real log, and its page. Nodes and tasks exist only in its state,
-// and their load is made up.
+// simulated is a large cluster. Nodes and tasks exist only in the manager's state, and their load is made up.
 type simulated struct {
-	*leader.Replica
-	address, link string
-	fragile       atomic.Int32 // see forecast
+	*site
+	fragile atomic.Int32 // see forecast
 }
 
 func simulate(t *testing.T) *simulated {
 	t.Helper()
-	log, state := slog.New(slog.DiscardHandler), store.New()
-	raft, err := consensus.New(consensus.Config{
-		ID: nodeID(0), Dir: t.TempDir(), FSM: state, Keys: seal.NewRing(rand.Reader), Log: log, ElectionTimeout: time.Second,
-		Transport: consensus.NewStreamLayer(&net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}, func(context.Context, string) (net.Conn, error) {
-			return nil, errors.New("there is no other manager")
-		}),
-	})
-	check(t, err)
-	var running sync.WaitGroup
-	t.Cleanup(func() {
-		running.Wait()
-		check(t, raft.Shutdown())
-	})
-	check(t, raft.Bootstrap())
-	s := &simulated{Replica: &leader.Replica{Store: state, Raft: raft}}
+	s := &simulated{site: newSite(t, &feature.Manager{Features: feature.List{frontdoor.New(frontdoor.Config{})}})}
 	s.commit(t, nodesAndServices)
 	s.commit(t, tasks)
-
-	manager := control.New(control.Config{Manager: &feature.Manager{Features: feature.List{frontdoor.New(frontdoor.Config{})}, Node: nodeID(0), Replica: s.Replica, Tracker: leader.NewTracker(), Now: time.Now, Log: log}})
-	mux := rpc.NewMux()
-	mux.HandlePrefix("/orch.cluster/", manager)
-	rpc.Serve(mux, api.CallUsage, s.usage)
-	rpc.Serve(mux, api.CallHistory, s.history)
-	rpc.Serve(mux, api.CallRisks, s.forecast)
-	rpc.Serve(mux, api.CallNetCalls, s.calls)
-	rpc.Serve(mux, api.CallAskFlows, noAnswers[api.NetFlowsRequest, api.NetFlows])
-	rpc.Serve(mux, api.CallAskDrops, noAnswers[api.Empty, api.NetDrops])
-	socket := filepath.Join(t.TempDir(), "socket")
-	running.Go(func() { _ = manager.Observe.RecordEvents(t.Context()) })
-	running.Go(func() {
-		_ = rpc.NewServer(mux, &rpc.Security{Now: time.Now}, log).ServeLocal(t.Context(), socket, "no such group")
-	})
-	eventually(t, func() error {
-		_, err := os.Stat(socket)
-		return err
-	})
-
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
-	session := ui.NewLoopback(ui.Visitor{Role: api.UserAdmin})
-	page := &ui.Server{Client: rpc.NewLocalClient(socket), Sessions: session, Name: "simulated", Log: log}
-	running.Go(func() { _ = page.Serve(t.Context(), l) })
-	s.address = "http://" + l.Addr().String()
-	s.link = s.address + "/#code=" + session.Code
+	rpc.Serve(s.mux, api.CallUsage, s.usage)
+	rpc.Serve(s.mux, api.CallHistory, s.history)
+	rpc.Serve(s.mux, api.CallRisks, s.forecast)
+	rpc.Serve(s.mux, api.CallNetCalls, s.calls)
+	rpc.Serve(s.mux, api.CallAskFlows, noAnswers[api.NetFlowsRequest, api.NetFlows])
+	rpc.Serve(s.mux, api.CallAskDrops, noAnswers[api.Empty, api.NetDrops])
+	s.serve(t)
 	return s
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func eventually(t *testing.T, try func() error) {
-	t.Helper()
-	err := try()
-	for start := time.Now(); err != nil && time.Since(start) < patience; err = try() {
-		time.Sleep(20 * time.Millisecond)
-	}
-	check(t, err)
-}
-
-func (s *simulated) commit(t *testing.T, plan func(*api.Snapshot) []api.Change) {
-	t.Helper()
-	eventually(t, func() error { // until the manager leads
-		_, err := s.CommitPlan(t.Context(), func(snap *api.Snapshot) ([]api.Change, error) { return plan(snap), nil })
-		return err
-	})
 }
 
 func nodeID(i int) api.NodeID { return api.NodeID(fmt.Sprintf("node%02d", i)) }
@@ -156,7 +83,7 @@ func load(i int, at time.Time) api.Usage {
 	return api.Usage{CPU: wave, Memory: int64(wave * (1 << 30)), Connections: int(100 * wave), NewConnections: 20 * wave, Handshake: time.Duration(1e6 * wave)}
 }
 
-func (s *simulated) usage(_ context.Context, req *api.UsageRequest) (*api.ClusterUsage, error) {
+func (s *site) usage(_ context.Context, req *api.UsageRequest) (*api.ClusterUsage, error) {
 	snap, usage := s.Snapshot(), &api.ClusterUsage{At: time.Now()}
 	for i, n := range api.Sorted(snap.Nodes) {
 		usage.Nodes = append(usage.Nodes, api.NodeUsage{ID: n.ID, Name: n.Hostname, Usage: load(i, usage.At), CPUs: n.Info.CPUs, MemoryTotal: n.Info.MemoryBytes,
@@ -173,7 +100,7 @@ func (s *simulated) usage(_ context.Context, req *api.UsageRequest) (*api.Cluste
 	return usage, nil
 }
 
-func (s *simulated) history(ctx context.Context, req *api.HistoryRequest) (*api.History, error) {
+func (s *site) history(ctx context.Context, req *api.HistoryRequest) (*api.History, error) {
 	names, history := req.Names, &api.History{Step: max(10*time.Second, req.Span/360)}
 	if now, _ := s.usage(ctx, &api.UsageRequest{}); names == nil && req.Kind == api.KindNode {
 		for _, n := range now.Nodes {

@@ -48,7 +48,7 @@ func TestPage(t *testing.T) {
 		name string
 		run  func(*testing.T, pageUser)
 	}{
-		{"network", testPageNetwork}, {"logs", testPageLogs}, {"actions", testPageActions}, {"update", testPageUpdate},
+		{"network", testPageNetwork}, {"logs", testPageLogs}, {"no output", testPageSilentTask}, {"actions", testPageActions}, {"update", testPageUpdate},
 		{"a stack", testPageStack}, {"on managers", testPageShared}, {"lost nodes", testPageLostNodes},
 	} {
 		if !t.Run(step.name, func(t *testing.T) { step.run(t, pageUser{c, v.For(t), v.home, v.address}) }) {
@@ -204,6 +204,28 @@ func testPageLogs(t *testing.T, v pageUser) {
 		t.Errorf("after a pause the log has: %q", v.Texts("#log samp"))
 	}
 	v.run(t, "n1", "service", "rm", "shout")
+}
+
+// A task that has printed nothing has lost no output, also after the removal of its container.
+func testPageSilentTask(t *testing.T, v pageUser) {
+	v.run(t, "n1", "service", "create", "--detach", "--name", "silent", "--restart-delay", "1h", probeImage("v1"), "count", "-1")
+	var removed api.TaskID
+	await(t, patience, "a container is removed", func() error {
+		tasks, err := list[api.TaskEntry](t.Context(), v.cluster, "n1", "service", "ps", "silent")
+		for _, task := range tasks {
+			if task.Status.Removed && !task.Status.Kept {
+				removed = task.ID
+				return nil
+			}
+		}
+		return fmt.Errorf("none of %d tasks; %w", len(tasks), err)
+	})
+	v.Open(v.address + "/logs?of=" + string(removed))
+	v.Await("#log .end", "The output has ended")
+	if lines := v.Texts("#log samp"); len(lines) > 0 {
+		t.Errorf("the log has %q", lines)
+	}
+	v.run(t, "n1", "service", "rm", "silent")
 }
 
 func testPageActions(t *testing.T, v pageUser) {

@@ -9,6 +9,7 @@ const [view, summary, live, lost, notice] = ['view', 'summary', 'live', 'lost', 
 let following = new AbortController();
 let refusal = ''; // why the last sign-in has failed
 let heard = null; // time of the last message
+let arrive = null; // runs once the view at a new address is shown
 const marks = new Map(); // see markLog
 
 // Calls
@@ -50,9 +51,9 @@ function joinLogLines(arrived) {
   return joined;
 }
 
-// follow shows the view at the address until it is called again. The first message goes to arrive.
-// A hidden or paused page takes only that one: browsers allow few connections to one server.
-async function follow(arrive = () => {}) {
+// follow shows the view at the address until it is called again. A hidden or paused page takes only
+// the first message: browsers allow few connections to one server.
+async function follow() {
   following.abort();
   const {signal} = following = new AbortController();
   while (!signal.aborted) {
@@ -68,7 +69,7 @@ async function follow(arrive = () => {}) {
     try {
       const response = await request(`/api/view${location.pathname}${location.search}`, {signal: attempt.signal}, {'Last-Line': lastLine()});
       if (response.status === 401) return showSignedOut();
-      document.querySelector('#log .end')?.remove();
+      document.querySelectorAll('#log :is(.end, .notice)').forEach(line => line.remove()); // they come again if they still apply
       markLog();
       for await (const message of messages(response, alive)) {
         if (signal.aborted) return;
@@ -76,8 +77,7 @@ async function follow(arrive = () => {}) {
           why = message.error;
           break;
         }
-        show(message, arrive);
-        arrive = null;
+        show(message);
         if (document.hidden || !isLive()) return;
       }
     } catch {
@@ -87,6 +87,7 @@ async function follow(arrive = () => {}) {
       attempt.abort();
     }
     if (signal.aborted) return;
+    if (shownAddress !== address()) showNotLoaded();
     const age = heard ? ` This is the state of ${heard.toLocaleTimeString()}.` : '';
     setText(lost, `No connection: ${why}.${age} Trying again…`);
     await new Promise(resolve => setTimeout(resolve, retry));
@@ -118,7 +119,7 @@ const isLive = () => live.getAttribute('aria-pressed') === 'true';
 
 // The document
 
-function show(message, arrive) {
+function show(message) {
   const before = heard;
   heard = new Date();
   if (before?.toDateString() !== heard.toDateString()) writeTimes(view); // yesterday's times get their date
@@ -127,10 +128,21 @@ function show(message, arrive) {
   if (message.header) patch(summary, parse(message.header));
   if (message.view) {
     document.title = message.title;
-    patch(view, allowBreaks(parse(message.view)));
+    patch(view, allowBreaks(labelCells(parse(message.view))));
+    shownAddress = address();
+    arrive?.();
+    arrive = null;
+    restoreScroll();
   }
   if (message.lines) appendLines(parse(message.lines));
-  arrive?.();
+}
+
+// showNotLoaded removes the view of another address.
+function showNotLoaded() {
+  document.title = 'Not loaded · orch';
+  heard = null;
+  shownAddress = '';
+  patch(view, document.getElementById('not-loaded').content.cloneNode(true));
 }
 
 function showSignedOut() {
@@ -138,13 +150,19 @@ function showSignedOut() {
   summary.replaceChildren();
   setText(lost, '');
   view.replaceChildren(document.getElementById('signed-out').content.cloneNode(true));
-  view.querySelector('.refusal').textContent = refusal;
+  setText(view.querySelector('.refusal'), refusal);
 }
 
-// setText leaves an equal text alone, so that screen readers do not repeat it.
+// setText shows a message, with its commands as code. It leaves an equal text alone, so that screen readers do
+// not repeat it.
 function setText(element, text) {
-  if (element.textContent !== text) element.textContent = text;
+  if (element.textContent === plain(text)) return;
+  const code = textContent => Object.assign(document.createElement('code'), {textContent});
+  element.replaceChildren(...text.split(command).map((part, i) => i % 2 ? code(part) : part).filter(part => part !== ''));
 }
+
+const command = /`([^`\n]+)`/; // as in templates.go
+const plain = text => text.split(command).join('');
 
 // parse returns the nodes of rendered HTML.
 function parse(html) {
@@ -154,17 +172,24 @@ function parse(html) {
   return template.content;
 }
 
-// allowBreaks lets long names wrap after their separators, such as _ and /. Short names stay whole, except
-// at the head of a table's row on a phone. Only 32 characters without a separator, as in a digest, may break anywhere else.
+// labelCells gives each cell with content the heading of its column. Narrow screens show it in the cell.
+function labelCells(parent) {
+  for (const cell of parent.querySelectorAll('td:not(:empty)')) {
+    cell.dataset.label = cell.closest('table').rows[0].cells[cell.cellIndex].textContent;
+  }
+  return parent;
+}
+
+// allowBreaks lets long names wrap after their separators, such as _ and /. Short names stay whole.
+// Only 32 characters without a separator, as in a digest, may break anywhere else.
 function allowBreaks(parent) {
   const texts = [];
   for (const walker = document.createTreeWalker(parent, NodeFilter.SHOW_TEXT); walker.nextNode();) texts.push(walker.currentNode);
   for (const text of texts.filter(text => !text.parentElement?.closest('option, svg'))) {
-    const short = !/\S{21}/.test(text.data);
-    if (short && !text.parentElement?.closest('tbody th a')) continue;
-    const parts = text.data.replace(short ? /\S+/g : /\S{21,}/g, name => name.replace(/(?<=[\p{L}\d])[_./:@=,]+|[^_./:@=,-]{32}/gu, '$&\0')).split('\0');
+    if (!/\S{21}/.test(text.data)) continue;
+    const parts = text.data.replace(/\S{21,}/g, name => name.replace(/(?<=[\p{L}\d])[_./:@=,]+|[^_./:@=,-]{32}/gu, '$&\0')).split('\0');
     const span = document.createElement('span');
-    span.append(...parts.flatMap(part => [Object.assign(document.createElement('wbr'), {className: short ? 'narrow' : ''}), part]).slice(1));
+    span.append(...parts.flatMap(part => [document.createElement('wbr'), part]).slice(1));
     text.replaceWith(span);
   }
   return parent;
@@ -224,7 +249,7 @@ function appendLines(lines) {
 
 let noticeTimer;
 function tell({done, error, warnings = []}) {
-  notice.textContent = [error ?? done ?? '', ...warnings.map(text => `Warning: ${text}`)].join('\n');
+  setText(notice, [error ?? done ?? '', ...warnings.map(text => `Warning: ${text}`)].join('\n'));
   notice.className = error ? 'bad' : '';
   clearTimeout(noticeTimer);
   noticeTimer = setTimeout(() => notice.replaceChildren(), error || warnings.length ? 15000 : 5000);
@@ -232,37 +257,60 @@ function tell({done, error, warnings = []}) {
 
 // Navigation
 
+const address = () => location.pathname + location.search;
+let shownAddress = ''; // of the view; empty: there is none
 let shownPath = location.pathname;
+
+// The browser would restore a scroll position too early, before its view has arrived.
+history.scrollRestoration = 'manual';
+const positions = new Map(); // by the state of an entry in the history
+let entry = null; // that state, for the view that is shown
+let wantedScroll = null;
+
+// restoreScroll goes to the wanted position. A view that is still incomplete may be too short, so it tries
+// again with each rendering, until the visitor acts.
+function restoreScroll() {
+  if (wantedScroll === null) return;
+  scrollTo(0, wantedScroll);
+  if (scrollY >= wantedScroll - 1) wantedScroll = null;
+}
+
+for (const type of ['wheel', 'keydown', 'pointerdown']) addEventListener(type, () => wantedScroll = null, {passive: true});
 
 // open shows the view at the address. A link to the page may have a code for signing in.
 async function open() {
+  if (shownAddress) positions.set(entry, scrollY);
   const code = new URLSearchParams(location.hash.slice(1)).get('code');
   if (code) {
-    history.replaceState(null, '', location.pathname + location.search);
+    history.replaceState(null, '', address());
     const {token, error} = await post('/api/sign-in', {code}, 'open the link again');
     if (token) localStorage.token = token;
     refusal = error ?? '';
   }
+  if (history.state === null) history.replaceState(Math.random(), '');
   document.getElementById('log')?.replaceChildren();
   const section = '/' + location.pathname.split('/')[1].replace('tasks', 'services');
   for (const a of document.querySelectorAll('nav a')) a.ariaCurrent = a.pathname === section ? 'page' : null;
-  setLive(true, () => {
+  const hadFocus = document.activeElement !== document.body;
+  arrive = () => {
     view.querySelectorAll('form').forEach(form => form.reset()); // the address has the values now
-    if (shownPath === location.pathname) return;
+    const moved = shownPath !== location.pathname;
     shownPath = location.pathname;
-    scrollTo(0, 0);
-    view.focus({preventScroll: true});
-  });
+    entry = history.state;
+    wantedScroll = positions.get(entry) ?? (moved ? 0 : null);
+    if (moved || (hadFocus && document.activeElement === document.body)) view.focus({preventScroll: true});
+  };
+  setLive(true);
 }
 
-function go(address) {
-  history.pushState(null, '', address);
+function go(to) {
+  history.pushState(null, '', to);
   open();
 }
 
-function setLive(on, arrive) {
+function setLive(on) {
   live.setAttribute('aria-pressed', on);
-  if (on) return follow(arrive);
+  if (on) return follow();
   following.abort();
   setText(lost, ''); // nothing tries again
 }
@@ -272,12 +320,13 @@ const resume = () => isLive() && follow();
 
 document.addEventListener('click', async event => {
   const a = event.target.closest('a');
+  const to = a && new URL(a.getAttribute('href'), location); // a link in a picture has no origin
   if (a?.matches('.skip')) {
     event.preventDefault();
     view.focus();
-  } else if (a?.origin === location.origin && !(event.ctrlKey || event.metaKey || event.shiftKey || event.altKey)) {
+  } else if (to?.origin === location.origin && !(event.ctrlKey || event.metaKey || event.shiftKey || event.altKey)) {
     event.preventDefault();
-    go(a.href);
+    go(to);
   } else if (event.target === live) {
     setLive(!isLive());
   } else if (event.target.id === 'sign-out') {
@@ -288,7 +337,7 @@ document.addEventListener('click', async event => {
 });
 
 function ask(question) {
-  const confirmed = confirm(question);
+  const confirmed = confirm(plain(question));
   resume(); // scripts stand still during a question, and the watchdog would take that for silence
   return confirmed;
 }
@@ -299,7 +348,7 @@ document.addEventListener('submit', async event => {
   const fields = [...new FormData(form)].filter(([, value]) => value !== '');
   if (form.method === 'get') return go(fields.length ? `?${new URLSearchParams(fields)}` : location.pathname);
   const question = Number(form.elements.replicas?.value) > 0 ? '' : form.dataset.confirm;
-  if (question && !ask(question)) return;
+  if (question && !ask(question)) return form.reset();
   const {then} = form.dataset;
   const send = extra => post(form.action, [...fields, ...extra], 'check whether the change was made');
   let result = await send([]);
@@ -307,6 +356,7 @@ document.addEventListener('submit', async event => {
   tell(result);
   form.reset();
   if (then && result.done) go(then);
+  else if (!isLive()) setLive(true); // the result takes a while, and a paused page would contradict the notice
 });
 
 document.addEventListener('visibilitychange', () => document.hidden || resume());
