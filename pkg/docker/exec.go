@@ -40,6 +40,9 @@ func (e *Engine) Exec(ctx context.Context, id api.TaskID, command *api.Exec, wit
 	if err != nil {
 		return 0, err
 	}
+	if err := e.tellSecrets(ctx, app.ID, with.Err); err != nil {
+		return 0, dockerd.ForUsers(err)
+	}
 	size := client.ConsoleSize{} // older engines than 23 ignore it: see converse
 	if command.TTY {
 		size = client.ConsoleSize{Height: command.Size.Height, Width: command.Size.Width}

@@ -3,6 +3,7 @@ package docker
 import (
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -53,4 +54,18 @@ func secretValues(cfg *container.Config) api.SecretValues {
 func (e *Engine) secretValuesOf(ctx context.Context, container string) (api.SecretValues, error) {
 	res, err := e.cli().ContainerInspect(ctx, container, client.ContainerInspectOptions{})
 	return secretValues(res.Container.Config), err
+}
+
+// quoter receives a command's errors to quote them in a message, as that of a failed dump.
+type quoter interface{ HideSecrets(api.SecretValues) }
+
+// tellSecrets gives a container's secret values to the receiver of a command's errors, if that is a quoter.
+func (e *Engine) tellSecrets(ctx context.Context, container string, receiver io.Writer) error {
+	q, quotes := receiver.(quoter)
+	if !quotes {
+		return nil
+	}
+	secrets, err := e.secretValuesOf(ctx, container)
+	q.HideSecrets(secrets)
+	return err
 }

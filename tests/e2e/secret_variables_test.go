@@ -3,6 +3,7 @@ package e2e
 import (
 	"encoding/base64"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +11,8 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/orch-dev/orch/pkg/lab"
+	"github.com/orch-dev/orch/tests/images"
+	"github.com/orch-dev/orch/tests/need"
 )
 
 // TestSecretVariables follows a password through deploys, commands and failures, and looks for it in all that orch says.
@@ -60,4 +63,29 @@ func TestSecretVariables(t *testing.T) {
 			t.Errorf("orch shows the password: %s", line)
 		}
 	}
+}
+
+// TestSecretDatabase dumps and restores a database that has its login from secrets.
+func TestSecretDatabase(t *testing.T) {
+	t.Parallel()
+	need.FromApt(t, "PostgreSQL", images.PostgreSQL.Unpacked())
+	image := probeImage("secret-postgres")
+	mustDo(t, importOnce(images.PostgreSQL, image))
+	a := newArchive(t, lab.Options{Nodes: 1, Managers: 1})
+	a.addS3(t)
+	a.set("POSTGRES_IMAGE="+image, "PASSWORD=planted-5b1e", "OWNER=keeper")
+	sql := func(statement string, want ...string) {
+		t.Helper()
+		a.awaitDatabase(t)
+		a.do(t, want, "exec", "up_db", "psql", "-U", "keeper", "-Atc", statement)
+	}
+	file, err := filepath.Abs(composeFile("secret-database"))
+	mustDo(t, err)
+	a.do(t, nil, "deploy", "-c", file, "up")
+	sql("CREATE TABLE t AS SELECT 4711 AS n")
+	a.do(t, nil, "volume", "backup", "up_data")
+	sql("DROP TABLE t")
+	a.do(t, nil, "volume", "restore", "up_data", "-y")
+	sql("TABLE t", "4711")
+	a.fail(t, []string{"cannot log in with (hidden)"}, "volume", "backup", "up_notes")
 }

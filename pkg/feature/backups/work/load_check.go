@@ -56,7 +56,7 @@ func (w *Worker) checkLoader(ctx context.Context, ref *LoaderRef) (*Loaded, erro
 	case code != 0:
 		return nil, api.Errorf(api.CodeConflict, "the check of the loaded database failed with exit code %d%s", code, messages.suffix())
 	}
-	lines := strings.Split(strings.TrimSuffix(out.String(), "\n"), "\n")
+	lines := strings.Split(strings.TrimSuffix(messages.secrets.HideIn(out.String()), "\n"), "\n")
 	return &Loaded{Missing: lines[0], Databases: lines[1:]}, nil
 }
 

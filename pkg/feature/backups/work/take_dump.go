@@ -79,12 +79,20 @@ func (d *digest) hex() string { return hex.EncodeToString(d.Sum(nil)) }
 
 // tail keeps the end of a command's messages.
 type tail struct {
-	mu   sync.Mutex
-	last []byte
+	mu      sync.Mutex
+	last    []byte
+	secrets api.SecretValues
+}
+
+// HideSecrets is called by Engine.Exec.
+func (t *tail) HideSecrets(secrets api.SecretValues) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.secrets = secrets
 }
 
 func (t *tail) Write(p []byte) (int, error) {
-	const kept = 600
+	const kept = 256 << 10 // more than a variable has, so that a quote does not begin within a secret
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.last = append(t.last, p[max(0, len(p)-kept):]...)
@@ -94,9 +102,11 @@ func (t *tail) Write(p []byte) (int, error) {
 
 // suffix quotes the messages for the end of an error.
 func (t *tail) suffix() string {
+	const quoted = 600
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if text := strings.TrimSpace(string(t.last)); text != "" {
+	hidden := t.secrets.HideIn(string(t.last))
+	if text := strings.TrimSpace(hidden[max(0, len(hidden)-quoted):]); text != "" {
 		return fmt.Sprintf("; last output: %q", text)
 	}
 	return ""
