@@ -36,9 +36,6 @@ func (c *Config) application(t *api.Task, image string) (client.ContainerCreateO
 		Healthcheck: healthcheck(spec.Health),
 		StopSignal:  spec.StopSignal,
 	}
-	if err := c.addSecretVariables(t, cfg); err != nil {
-		return client.ContainerCreateOptions{}, err
-	}
 	if spec.Attended != nil {
 		cfg.Entrypoint, cfg.Cmd, cfg.StdinOnce = spec.Attended.Entrypoint, spec.Attended.Command, true
 	}

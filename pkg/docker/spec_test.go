@@ -39,6 +39,9 @@ func TestEveryFieldReachesTheEngine(t *testing.T) {
 			task := *base
 			task.Spec.Container = &api.ContainerOptions{}
 			fill(of(&task).Field(i))
+			for n := range task.Spec.Files {
+				task.Spec.Files[n].Variable = "" // a file; TestSecretVariableArrives has the other kind
+			}
 			with, err := c.application(&task, testImage)
 			if err != nil {
 				t.Fatalf("%s: %v", name, err)

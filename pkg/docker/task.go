@@ -43,6 +43,9 @@ func (e *Engine) StartTask(ctx context.Context, t *api.Task) error {
 	if err != nil {
 		return err
 	}
+	if err := e.cfg.addSecretVariables(t, opts.Config); err != nil {
+		return err
+	}
 	if err := e.fitCPULimit(ctx, &opts.HostConfig.Resources); err != nil {
 		return err
 	}
