@@ -69,7 +69,7 @@ var dutiful = map[string]struct {
 	"volume backup":             {waits, "db_data"},
 	"volume verify":             {waits, "db_data"},
 	"volume expire":             {plans | asks, "db_data"},
-	"volume restore":            {plans | waits | asks, "db_data"},
+	"volume restore":            {plans | waits | asks | lapses, "db_data"},
 	"volume move":               {plans | waits, "db_data --node n2"},
 	"volume use":                {plans | waits | asks, "db_data --node n2"},
 	"volume store rm":           {plans | asks, "offsite"},

@@ -21,6 +21,7 @@ type Addition struct {
 var Additions = []Addition{
 	{Name: "`--keep-secrets`", Request: keepsSecrets},
 	{Name: "a secret as a variable (`x-orch.env`)", Spec: hasSecretVariable, Request: addsSecretVariable},
+	{Name: "`--from-stack`", Request: restoresStack, Stored: storesStackRestore},
 	{
 		Name: "`--atomic`",
 		Request: func(request any) bool {

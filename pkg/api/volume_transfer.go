@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -30,6 +31,8 @@ type TransferRequest struct {
 	Backup string    `json:"backup,omitempty"`
 	// Content is another volume whose content TransferUse gives to the one volume.
 	Content string `json:"content,omitempty"`
+	// Stack takes the place of Volumes in a restore. It allows only At beside it.
+	Stack *StackRestore `json:"stack,omitempty"`
 
 	DryRun bool `json:"dryRun,omitempty"` // only return the transfer; it has an ID only if it is running already
 }
@@ -56,7 +59,9 @@ type Transfer struct {
 	Volumes []TransferVolume `json:"volumes"`
 	To      NodeID           `json:"to"`
 	ToName  string           `json:"toName"` // hostname
-	// Services are the names of the services that mount the volumes.
+	// Stack is nil unless the transfer gives a stack the data of another one.
+	Stack *StackTransfer `json:"stack,omitempty"`
+	// Services are the names of the services that mount the volumes. With Stack, they are those of the stack.
 	Services []string `json:"services,omitempty"`
 	Warnings []string `json:"warnings,omitempty"`
 	Error    string   `json:"error,omitempty"` // why it failed, or why TransferInstalling is being repeated
@@ -70,6 +75,26 @@ type Transfer struct {
 	Progress Progress  `json:"progress,omitzero"` // only in responses
 }
 
+// Transfers has the transfers by their IDs.
+var Transfers = RecordKind[Transfer]{Name: "transfer"}
+
+// TargetOf returns the node that gets one of the transfer's volumes.
+func (t *Transfer) TargetOf(v TransferVolume) NodeID { return cmp.Or(v.To, t.To) }
+
+// TargetName returns the hostname of TargetOf.
+func (t *Transfer) TargetName(v TransferVolume) string { return cmp.Or(v.ToName, t.ToName) }
+
+// Targets returns the nodes that get volumes, each once. Only the restore of a stack can have several.
+func (t *Transfer) Targets() []NodeID {
+	targets := []NodeID{t.To}
+	for _, v := range t.Volumes {
+		if to := t.TargetOf(v); !slices.Contains(targets, to) {
+			targets = append(targets, to)
+		}
+	}
+	return targets
+}
+
 // TransferVolume is one volume of a Transfer.
 type TransferVolume struct {
 	Name     string `json:"name"`
@@ -77,6 +102,9 @@ type TransferVolume struct {
 	FromName string `json:"fromName,omitempty"`
 	Slots    []int  `json:"slots,omitempty"` // that use this copy
 	Lost     bool   `json:"lost,omitempty"`  // the copy on From was lost at the start
+	// To and ToName are set if the volume has another target than the transfer. See Transfer.TargetOf.
+	To     NodeID `json:"to,omitempty"`
+	ToName string `json:"toName,omitempty"`
 	// Moved: the content comes from the current copy. Copied is the Granted.At of its first copy.
 	Moved  bool      `json:"moved,omitempty"`
 	Copied time.Time `json:"copied,omitzero"`
@@ -108,7 +136,7 @@ type VolumeHold struct {
 // VolumeHolds has the holds by the names of their volumes.
 var VolumeHolds = RecordKind[VolumeHold]{Name: "volume hold"}
 
-// HoldOn names the work that keeps t from node on, or returns "" if none of its volumes is held there.
+// HoldOn names the work that keeps t from node on, or returns "" if neither its service nor a volume is held there.
 func (s *Snapshot) HoldOn(t *Task, on *Node) string {
 	if work := s.TransferOn(t, on); work != "" || len(s.Records) == 0 || on == nil {
 		return work
@@ -136,6 +164,9 @@ func (s *Snapshot) HoldOn(t *Task, on *Node) string {
 func (s *Snapshot) TransferOn(t *Task, on *Node) string {
 	if len(s.Records) == 0 || on == nil {
 		return ""
+	}
+	if hold := s.HoldOfService(t.ServiceID); hold != nil {
+		return hold.Reason
 	}
 	for i := range t.Spec.Mounts {
 		if m := &t.Spec.Mounts[i]; m.NamedVolume() {

@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -10,6 +11,9 @@ import (
 // blockedBy describes the dependencies that a pending task waits for, or returns "". While an update is on hold, the
 // old version goes on without them.
 func (p *planner) blockedBy(t *api.Task) string {
+	if hold := p.snap.HoldOfService(t.ServiceID); hold != nil {
+		return api.ReasonWaiting.Text(cmp.Or(hold.Awaits, hold.Reason))
+	}
 	svc := p.snap.Services[t.ServiceID]
 	mayWait := len(svc.Spec.DependsOn) > 0 || len(p.migrations) > 0
 	if !mayWait || t.SpecVersion < svc.SpecVersion || p.begun(svc) {
@@ -36,6 +40,24 @@ func (p *planner) unmetDependencies(svc *api.Service) string {
 		return api.ReasonWaiting.Text(strings.Join(waits, " and "), "; `orch run --no-deps` does not wait")
 	}
 	return api.ReasonWaiting.Text(strings.Join(waits, " and "))
+}
+
+// Unreached lists the dependencies of svc that have not reached their conditions, or returns "". Unlike Waits, it
+// ignores how the service's last update has gone.
+func (s *Scheduler) Unreached(snap *api.Snapshot, svc *api.Service) string {
+	p := &planner{index: s.follow(snap)}
+	var waits []string
+	for _, d := range svc.Spec.DependsOn {
+		dep := p.byName[d.Service]
+		if dep == nil || svc.Passes(d) {
+			continue
+		}
+		isPartOfRun := dep.Spec.Job != nil && svc.Spec.Job != nil
+		if !isPartOfRun && !p.reached(dep, d.Condition) {
+			waits = append(waits, d.Service+" "+conditionWords[d.Condition])
+		}
+	}
+	return strings.Join(waits, " and ")
 }
 
 // awaits says what a service waits for in one dependency; "": nothing.

@@ -39,7 +39,7 @@ func joinedAgain(snap *api.Snapshot, c *Copy) *api.Node {
 // hasOtherData reports whether a machine has joined without the copy c, and has got a volume of the same name since:
 // from a restore, a move, or the first task of another slot.
 func (r *Records) hasOtherData(v *Volume, c *Copy, n *api.Node) bool {
-	if t := r.Transfer(v.Name); t != nil && t.To == n.ID {
+	if t := r.Transfer(v.Name); t != nil && TargetOf(t, v.Name) == n.ID {
 		return true
 	}
 	if stamp, stamped := n.Info.Stamps[v.Name]; stamped && stamp.Origin == c.Generation.Origin && slices.Contains(stamp.Slots, c.Slot) {

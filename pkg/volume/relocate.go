@@ -17,8 +17,9 @@ func PlanRelocate(snap *api.Snapshot, t *api.Transfer, now time.Time) []api.Chan
 		if moved.Mirrored {
 			continue
 		}
+		to := t.TargetOf(*moved)
 		ended = append(ended, r.restartMirror(v.Name)...)
-		content := r.nextContent(v, moved, t.To, now)
+		content := r.nextContent(v, moved, to, now)
 		for _, slot := range r.slotsOf(v, moved) {
 			var services []api.ServiceID
 			source := r.sourceOf(v, moved, slot)
@@ -34,11 +35,11 @@ func PlanRelocate(snap *api.Snapshot, t *api.Transfer, now time.Time) []api.Chan
 				}
 			}
 			r.abandon(v, replaced)
-			installed := Copy{VolumeCopy: r.usedNow(snap.Nodes[t.To], slot), Services: services, Content: content}
+			installed := Copy{VolumeCopy: r.usedNow(snap.Nodes[to], slot), Services: services, Content: content}
 			installed.Reported = true // the node has installed it
 			v.put(installed)
 		}
-		v.shareContent(t.To, content)
+		v.shareContent(to, content)
 	}
 	return append(ended, r.changes()...)
 }
@@ -150,9 +151,13 @@ func PlanHomes(snap *api.Snapshot, homes []api.VolumeHome) ([]api.Change, error)
 func PlanShun(snap *api.Snapshot, t *api.Transfer) []api.Change {
 	r := Read(snap)
 	for _, left := range t.Volumes {
+		to := t.TargetOf(left)
+		if snap.Nodes[to] == nil {
+			continue
+		}
 		for _, slot := range left.Slots {
-			if v := r.edit(left.Name); slot != 0 && v.find(t.To, slot) == nil && !left.Mirrored {
-				v.put(Copy{VolumeCopy: api.VolumeCopy{Node: t.To, Hostname: t.ToName, Slot: slot, Used: snap.Index, Abandoned: true}})
+			if v := r.edit(left.Name); slot != 0 && v.find(to, slot) == nil && !left.Mirrored {
+				v.put(Copy{VolumeCopy: api.VolumeCopy{Node: to, Hostname: t.TargetName(left), Slot: slot, Used: snap.Index, Abandoned: true}})
 			}
 		}
 	}

@@ -22,7 +22,7 @@ func checkTransfers(was, is *Records) error {
 	for _, t := range running {
 		name := t.Volumes[0].Name
 		lost := func(v api.TransferVolume) bool { return v.Moved && !IsReady(was.snap, v.From) }
-		if old := was.Transfer(name); old == nil || old.ID != t.ID || !IsReady(was.snap, t.To) || slices.ContainsFunc(t.Volumes, lost) {
+		if old := was.Transfer(name); old == nil || old.ID != t.ID || !TargetsAreReady(was.snap, t) || slices.ContainsFunc(t.Volumes, lost) {
 			continue
 		}
 		known := was.obstacles(t)
@@ -50,6 +50,21 @@ func IsReady(snap *api.Snapshot, id api.NodeID) bool {
 	return snap.Nodes[id] != nil && snap.Nodes[id].State == api.NodeReady
 }
 
+// TargetsAreReady reports whether all targets of a transfer exist and are ready.
+func TargetsAreReady(snap *api.Snapshot, t *api.Transfer) bool {
+	return !slices.ContainsFunc(t.Targets(), func(id api.NodeID) bool { return !IsReady(snap, id) })
+}
+
+// TargetOf returns the node on which a transfer puts the volume with this name.
+func TargetOf(t *api.Transfer, name string) api.NodeID {
+	for _, v := range t.Volumes {
+		if slices.Contains([]string{v.Name, v.Staged, v.Kept}, name) {
+			return t.TargetOf(v)
+		}
+	}
+	return t.To
+}
+
 // Names returns the names of a transfer's volumes.
 func Names(t *api.Transfer) (names []string) {
 	for _, v := range t.Volumes {
@@ -60,6 +75,9 @@ func Names(t *api.Transfer) (names []string) {
 
 // Describe names a transfer in a sentence: "move of blog_data to n3".
 func Describe(t *api.Transfer) string {
+	if t.Stack != nil {
+		return fmt.Sprintf("restore of stack %s from %s", t.Stack.Into, t.Stack.From)
+	}
 	switch list := strings.Join(Names(t), ", "); t.Kind {
 	case api.TransferMove:
 		return fmt.Sprintf("move of %s to %s", list, t.ToName)
@@ -72,12 +90,12 @@ func Describe(t *api.Transfer) string {
 
 // obstacles lists why a transfer could not end with running services. Each entry is a clause of a sentence.
 func (r *Records) obstacles(t *api.Transfer) (list []string) {
-	to := r.snap.Nodes[t.To]
-	if to == nil {
-		return []string{"it needs node " + t.ToName}
-	}
 	for i := range t.Volumes {
 		v := &t.Volumes[i]
+		to := r.snap.Nodes[t.TargetOf(*v)]
+		if to == nil {
+			return []string{"it needs node " + t.TargetName(*v)}
+		}
 		if v.Backup != nil {
 			if b, _ := BackupRecords.Get(r.snap, v.Backup.ID); b == nil || b.Discarded {
 				list = append(list, fmt.Sprintf("it reads the backup %.12s", v.Backup.ID))
@@ -90,10 +108,10 @@ func (r *Records) obstacles(t *api.Transfer) (list []string) {
 		case from != nil && slices.ContainsFunc(r.Get(v.Name).Copies, abandoned):
 			list = append(list, "tasks would start without the data of "+v.Name)
 		}
-		if to.Availability != api.AvailabilityActive && (v.From != t.To || v.Backup != nil && v.Backup.Dump != "") {
-			list = append(list, "it needs node "+t.ToName+" to take tasks")
+		if to.Availability != api.AvailabilityActive && (v.From != to.ID || v.Backup != nil && v.Backup.Dump != "") {
+			list = append(list, "it needs node "+t.TargetName(*v)+" to take tasks")
 		}
-		if v.From != t.To {
+		if v.From != to.ID {
 			for _, svc := range api.Sorted(r.snap.Services) {
 				list = append(list, r.obstaclesOf(svc, t, v)...)
 			}
@@ -107,25 +125,26 @@ func (r *Records) obstaclesOf(svc *api.Service, t *api.Transfer, v *api.Transfer
 	if svc.Spec.Mode.Global() {
 		return nil
 	}
+	to, hostname := t.TargetOf(*v), t.TargetName(*v)
 	shared := r.snap.SharedVolumes()
 	for slot := 1; slot <= max(svc.Spec.Replicas, 1); slot++ {
-		names := localVolumes(TaskOf(svc, slot, t.To), shared)
+		names := localVolumes(TaskOf(svc, slot, to), shared)
 		switch {
 		case !slices.Contains(names, v.Name):
 			continue
 		case !slices.Contains(v.Slots, slot):
-			if c := r.Get(v.Name).Current(slot); (c == nil || c.Node == t.To) && !v.Mirrored {
-				list = append(list, fmt.Sprintf("replica %d of %s could get the same directory on %s", slot, svc.Spec.Name, t.ToName))
+			if c := r.Get(v.Name).Current(slot); (c == nil || c.Node == to) && !v.Mirrored {
+				list = append(list, fmt.Sprintf("replica %d of %s could get the same directory on %s", slot, svc.Spec.Name, hostname))
 			}
 			continue
 		}
-		if unmet, is := svc.Spec.Placement.Unmet(r.snap.Nodes[t.To]); is {
-			list = append(list, fmt.Sprintf("%s could not run on %s (constraint %s)", svc.Spec.Name, t.ToName, unmet))
+		if unmet, is := svc.Spec.Placement.Unmet(r.snap.Nodes[to]); is {
+			list = append(list, fmt.Sprintf("%s could not run on %s (constraint %s)", svc.Spec.Name, hostname, unmet))
 		}
 		for _, name := range names {
 			c := r.Get(name).Current(slot)
 			goes := slices.ContainsFunc(t.Volumes, func(o api.TransferVolume) bool { return o.Name == name })
-			if !goes && (c != nil && c.Node != t.To || c == nil && IsReady(r.snap, v.From)) {
+			if !goes && (c != nil && c.Node != to || c == nil && IsReady(r.snap, v.From)) {
 				list = append(list, fmt.Sprintf("the volume %s of %s would stay behind", name, svc.Spec.Name))
 			}
 		}

@@ -31,7 +31,7 @@ import (
 var (
 	volumeRecords   = api.RecordKind[Volume]{Name: "volume"}           // name
 	BackupRecords   = api.RecordKind[api.VolumeBackup]{Name: "backup"} // ID of the snapshot
-	TransferRecords = api.RecordKind[api.Transfer]{Name: "transfer"}   // ID
+	TransferRecords = api.Transfers
 )
 
 // Volume is the record of a named volume that nodes do not share.

@@ -107,6 +107,9 @@ func (c *catalog) unstick(t *api.Transfer) string {
 	if first.Backup != nil {
 		restore += fmt.Sprintf(" --backup %.12s", first.Backup.ID)
 	}
+	if t.Stack != nil {
+		return fmt.Sprintf("fix that, and orch goes on. Or end it with `orch volume cancel %s`, and repeat your command", first.Name)
+	}
 	if !volume.IsReady(c.snap, t.To) {
 		return fmt.Sprintf("fix that, and orch goes on. If the node is lost, run `%s`", restore)
 	}

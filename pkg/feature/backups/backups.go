@@ -7,6 +7,8 @@
 //	empty.go      the volumes that start anew
 //	orders.go     lets work on a node go on while the leader changes
 //	prepare.go    turns a request for a restore or a move into a transfer
+//	stack.go      does that for the restore of a stack; stack_pairs.go finds each volume's backup, stack_import.go those of
+//	              other clusters, and stack_holds.go stops the stack and starts it again
 //	transfer.go   runs a transfer; holds.go keeps tasks away meanwhile, and stage.go fills scratch volumes
 //	problems.go   tells users what is broken, and how to go on; metrics.go tells Prometheus
 //	stores.go     the repositories; state.go saves the cluster's state there, and prune.go deletes old backups

@@ -15,6 +15,8 @@ import (
 func (p *preparation) chooseBackup(one *volumeCopy) (*api.VolumeBackup, error) {
 	all, first, until := p.backupsFor(one.volume), p.t.Volumes[0].Backup, p.req.At
 	switch {
+	case p.paired[one.volume] != nil:
+		return p.paired[one.volume], nil
 	case first == nil && p.req.Backup != "":
 		return p.byID(one.volume, p.req.Backup)
 	case len(all) == 0 && len(p.copies[one.volume]) == 0 && len(p.users[one.volume]) == 0:
@@ -106,5 +108,5 @@ func (c *catalog) byID(volume, prefix string) (*api.VolumeBackup, error) {
 
 func noBackup(volume string) error {
 	return api.Errorf(api.CodeNotFound, "volume %s has no backup: `orch volume backup %s` makes one, and x-orch.backup in the compose file makes them on a schedule. "+
-		"To restore another volume's backup into it, give --backup ID", volume, volume)
+		"To restore another volume's backup into it, give --backup ID. `%s` restores all volumes of a stack from another one", volume, volume, stackCommand("STACK", "OTHER"))
 }

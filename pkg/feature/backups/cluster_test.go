@@ -321,9 +321,9 @@ func (c *cluster) step(t *api.Transfer, failure error) {
 	if why := inTheWay(c.snap(), t); t.Phase == api.TransferStopping && why != "" && failure == nil {
 		c.t.Fatalf("the transfer waits: %s", why)
 	}
-	if t.Phase == api.TransferInstalling && volume.IsReady(c.snap(), t.To) {
+	if t.Phase == api.TransferInstalling && volume.TargetsAreReady(c.snap(), t) {
 		for _, v := range t.Volumes {
-			c.list(t.To, v.Name)
+			c.list(t.TargetOf(v), v.Name)
 		}
 	}
 	changes := advance(c.snap(), t, failure, c.now)

@@ -30,13 +30,14 @@ func planHolds(snap *api.Snapshot, _ time.Time, _ func() string) (changes []api.
 	for _, name := range api.SortedKeys(stored) {
 		changes = append(changes, api.VolumeHolds.Delete(snap, name)...)
 	}
-	return changes, time.Time{}
+	return append(changes, planServiceHolds(snap, transfers)...), time.Time{}
 }
 
 // holdFor returns the hold of a transfer's volume. The source may lose a replica's data at any time, and the task could
 // then start empty on any node. So only nodes with the data of another replica or service are free.
 func holdFor(snap *api.Snapshot, t *api.Transfer, v *api.TransferVolume) *api.VolumeHold {
-	hold := &api.VolumeHold{Transfer: t.ID, Nodes: slices.Compact([]api.NodeID{t.To, v.From}), Reason: "the " + volume.Describe(t)}
+	to := t.TargetOf(*v)
+	hold := &api.VolumeHold{Transfer: t.ID, Nodes: slices.Compact([]api.NodeID{to, v.From}), Reason: "the " + volume.Describe(t)}
 	if slices.Contains(v.Slots, 0) {
 		return hold
 	}
@@ -44,7 +45,7 @@ func holdFor(snap *api.Snapshot, t *api.Transfer, v *api.TransferVolume) *api.Vo
 	for _, c := range records.Get(v.Name).Copies {
 		replaced := slices.Contains(v.Slots, c.Slot) && (snap.Nodes[v.From] == nil || c.BeganDuring(t))
 		replaced = replaced || records.IsMirrored(v.Name) // it may have failed over since the transfer began
-		free[c.Node] = free[c.Node] || !c.Abandoned && !replaced && c.Node != t.To && c.Node != v.From
+		free[c.Node] = free[c.Node] || !c.Abandoned && !replaced && c.Node != to && c.Node != v.From
 	}
 	hold.Nodes = slices.DeleteFunc(api.SortedKeys(snap.Nodes), func(id api.NodeID) bool { return free[id] })
 	return hold
@@ -60,7 +61,7 @@ func inTheWay(snap *api.Snapshot, t *api.Transfer) string {
 		}
 		for _, task := range tasksWith(snap, v.Name, append(hold.Nodes, v.From)...) {
 			switch node := task.NodeID; {
-			case task.Status.State == api.TaskOrphaned && node != t.To && (node != v.From || !v.Moved):
+			case task.Status.State == api.TaskOrphaned && node != t.TargetOf(v) && (node != v.From || !v.Moved):
 			case !volume.IsReady(snap, node):
 				name := v.FromName
 				if n := snap.Nodes[node]; n != nil {
@@ -74,5 +75,5 @@ func inTheWay(snap *api.Snapshot, t *api.Transfer) string {
 			}
 		}
 	}
-	return ""
+	return stackInTheWay(snap, t)
 }

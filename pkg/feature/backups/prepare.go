@@ -21,6 +21,9 @@ type preparation struct {
 
 	named []*volumeCopy // the current copies of the request's volumes; without a node if there is none
 	to    *api.Node
+	// paired has the backups of another stack, by the names of the volumes that get them. The restore of a stack sets
+	// named and to for one group of volumes after the other.
+	paired map[string]*api.VolumeBackup
 }
 
 // prepare returns the transfer for a request, and the changes that start it. A repeated request gets the transfer
@@ -28,21 +31,15 @@ type preparation struct {
 func prepare(snap *api.Snapshot, req *api.TransferRequest, id string, now time.Time) (*api.Transfer, []api.Change, error) {
 	p := &preparation{catalog: newCatalog(snap), req: req, now: now}
 	p.t = &api.Transfer{ID: id, Kind: req.Kind, Phase: api.TransferCopying, Epoch: snap.Cluster.Epoch, Started: now}
-	if err := cmp.Or(checkRequest(req), p.err); err != nil {
+	if err := cmp.Or(checkRequest(req), p.err, p.checkFrom()); err != nil {
 		return nil, nil, err
 	}
-	if t := p.records.Transfer(req.Volumes[0]); t != nil && p.repeats(t) {
-		return t, nil, nil
+	plan := p.planVolumes
+	if req.Stack != nil {
+		plan = p.planStack
 	}
-	for _, step := range []func() error{p.findCopies, p.findTarget, p.addNamed, p.addOthers, p.checkNodes} {
-		if err := step(); err != nil {
-			return nil, nil, err
-		}
-	}
-	p.t.To, p.t.ToName, p.t.Services = p.to.ID, p.to.Hostname, serviceNames(p.services(volume.Names(p.t)...))
-	if !slices.ContainsFunc(p.named, p.isUsed) {
-		p.t.Services = nil
-		p.warn("no replica uses this copy of %s at present: the running ones keep their own data", p.named[0].volume)
+	if running, err := plan(); running != nil || err != nil {
+		return running, nil, err
 	}
 	changes, err := p.supersede()
 	if err != nil {
@@ -50,6 +47,41 @@ func prepare(snap *api.Snapshot, req *api.TransferRequest, id string, now time.T
 	}
 	put, err := transferRecords.Put(snap, id, p.t)
 	return p.t, api.Merge(changes, put), err
+}
+
+// planVolumes completes the transfer of the request's volumes, or returns the running transfer that the request repeats.
+func (p *preparation) planVolumes() (running *api.Transfer, _ error) {
+	if t := p.records.Transfer(p.req.Volumes[0]); t != nil && p.repeats(t) {
+		return t, nil
+	}
+	if err := p.findCopies(p.req.Volumes); err != nil {
+		return nil, err
+	}
+	if err := p.addGroup(); err != nil {
+		return nil, err
+	}
+	p.t.Services = serviceNames(p.services(volume.Names(p.t)...))
+	if !slices.ContainsFunc(p.named, p.isUsed) {
+		p.t.Services = nil
+		p.warn("no replica uses this copy of %s at present: the running ones keep their own data", p.named[0].volume)
+	}
+	return nil, nil
+}
+
+// addGroup adds the named copies, and those that must go along, with one target.
+func (p *preparation) addGroup() error {
+	if err := p.findTarget(); err != nil {
+		return err
+	}
+	if p.t.To == "" {
+		p.t.To, p.t.ToName = p.to.ID, p.to.Hostname
+	}
+	for _, step := range []func() error{p.addNamed, p.addOthers, p.checkNodes} {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // isUsed returns false for the copy of a replica that was scaled away.
@@ -62,6 +94,8 @@ func checkRequest(req *api.TransferRequest) error {
 	switch restore := req.Kind == api.TransferRestore; {
 	case !restore && req.Kind != api.TransferMove && req.Kind != api.TransferUse:
 		return api.Errorf(api.CodeInvalid, "unknown kind of transfer %q: use restore, move or use", req.Kind)
+	case req.Stack != nil:
+		return checkStackRequest(req)
 	case len(req.Volumes) == 0 || slices.Contains(req.Volumes, ""):
 		return api.Errorf(api.CodeInvalid, "name a volume: `orch volume ls` lists them")
 	case !restore && (req.Backup != "" || !req.At.IsZero()), req.Backup != "" && !req.At.IsZero():
@@ -74,6 +108,9 @@ func checkRequest(req *api.TransferRequest) error {
 
 // repeats reports whether the request asks for a running transfer.
 func (p *preparation) repeats(t *api.Transfer) bool {
+	if t.Stack != nil {
+		return false
+	}
 	to, _ := find.Node(p.snap, p.req.Node)
 	if t.Kind != p.req.Kind || p.req.Node != "" && (to == nil || to.ID != t.To) || !volume.IsReady(p.snap, t.To) {
 		return false
@@ -93,12 +130,12 @@ func (p *preparation) repeats(t *api.Transfer) bool {
 
 // supersede ends the transfers of the same volumes that wait for a lost node. It refuses if another one is running.
 func (p *preparation) supersede() (changes []api.Change, _ error) {
-	for _, name := range append(volume.Names(p.t), cmp.Or(p.req.Content, p.req.Volumes[0])) {
+	for _, name := range append(volume.Names(p.t), cmp.Or(p.req.Content, p.t.Volumes[0].Name)) {
 		other := volume.Read(p.snap.With(changes)).Transfer(name)
 		switch {
 		case other == nil:
 			continue
-		case volume.IsReady(p.snap, other.To):
+		case volume.TargetsAreReady(p.snap, other):
 			return nil, api.Errorf(api.CodeConflict, "the %s has not ended: wait for it, or end it with `orch volume cancel %s`", volume.Describe(other), name)
 		}
 		changes = api.Merge(changes, fail(p.snap.With(changes), other, "its node was lost, and the "+volume.Describe(p.t)+" has replaced it", p.now))
@@ -112,8 +149,8 @@ func (p *preparation) supersede() (changes []api.Change, _ error) {
 }
 
 // findCopies finds the current copy of each named volume.
-func (p *preparation) findCopies() error {
-	for _, name := range p.req.Volumes {
+func (p *preparation) findCopies(names []string) error {
+	for _, name := range names {
 		if slices.ContainsFunc(p.named, func(o *volumeCopy) bool { return o.volume == name }) {
 			continue
 		}
@@ -170,8 +207,8 @@ func (p *preparation) currentCopy(name string) (*volumeCopy, error) {
 }
 
 // slotsWithout returns the slots that would use a volume that no node has.
-func (p *preparation) slotsWithout(name string) []int {
-	for _, u := range p.users[name] {
+func (c *catalog) slotsWithout(name string) []int {
+	for _, u := range c.users[name] {
 		if u.Spec.Mode.Global() {
 			return []int{0}
 		}
@@ -189,6 +226,9 @@ func (p *preparation) add(one *volumeCopy) (*api.TransferVolume, error) {
 	v := api.TransferVolume{
 		Name: one.volume, From: one.node, FromName: one.hostname, Slots: one.slots, Lost: one.state == api.CopyLost,
 		Staged: scratchName(p.t.ID, len(p.t.Volumes)), Kept: p.keptName(one.volume), InMirror: p.records.IsMirrored(one.volume),
+	}
+	if p.to.ID != p.t.To {
+		v.To, v.ToName = p.to.ID, p.to.Hostname
 	}
 	if m := p.records.Mirror(v.Name); m != nil && m.Seen[p.to.ID].Primary {
 		return nil, api.Errorf(api.CodeConflict, "node %s still has the mirror %s from before the cluster was recovered or restored: first run `orch volume forget %[2]s`", p.to.Hostname, v.Name)
@@ -345,11 +385,34 @@ func (p *preparation) restore(v *api.TransferVolume, one *volumeCopy) error {
 		return err
 	}
 	v.Backup = bare(chosen)
-	if p.req.Backup == "" {
+	isPaired := p.paired[v.Name] != nil // the user has asked for another volume's data
+	if p.req.Backup == "" && !isPaired {
 		p.warnEarlierData(chosen)
 	}
 	p.t.Warnings = append(p.t.Warnings, p.formatWarnings(v.Name, chosen)...)
 	p.t.Warnings = append(p.t.Warnings, p.contentWarnings(chosen)...)
+	if !isPaired {
+		p.warnAboutChoice(v, one, chosen)
+	}
+	if v.Backup.Dump != "" {
+		svc, _, err := p.loaderOf(v.Name, v.Backup)
+		if err != nil {
+			return err
+		}
+		p.t.Warnings = append(p.t.Warnings, p.loadWarnings(svc, v, p.to)...)
+		if !isPaired && (svc.UpdatedAt.After(v.Backup.At) || v.Backup.Volume != v.Name) {
+			p.warn("%s has changed since the backup. If a password has, too: the database's users get the passwords that they had in the backup", svc.Spec.Name)
+		}
+	}
+	if one.loss == volume.NodeAway && p.snap.Nodes[v.From] != nil && slices.ContainsFunc(p.services(v.Name), func(svc *api.Service) bool { return !svc.Spec.Task.Singleton }) {
+		p.warn("if node %s is only cut off, its task may still write to the old copy there. These writes are not in the restored volume. "+
+			"The task is stopped when the node returns, and its copy stays unused", v.FromName)
+	}
+	return nil
+}
+
+// warnAboutChoice warns if a backup may not have the data that the user expects of the volume.
+func (p *preparation) warnAboutChoice(v *api.TransferVolume, one *volumeCopy, chosen *api.VolumeBackup) {
 	if plain := p.req.Backup == "" && p.req.At.IsZero(); plain && one.isNewerThan(chosen) && !chosen.At.Equal(one.content().Base) {
 		p.warn("backup %.12s has the data that the last restore of %s has replaced: `orch volume backups %[2]s` lists the others", chosen.ID, v.Name)
 	}
@@ -365,21 +428,6 @@ func (p *preparation) restore(v *api.TransferVolume, one *volumeCopy) error {
 	if v.Backup.Volume != v.Name {
 		p.warn("backup %.8s is of another volume: %s gets a copy of the data of %s", v.Backup.ID, v.Name, v.Backup.Volume)
 	}
-	if v.Backup.Dump != "" {
-		svc, _, err := p.loaderOf(v.Name, v.Backup)
-		if err != nil {
-			return err
-		}
-		p.t.Warnings = append(p.t.Warnings, p.loadWarnings(svc, v, p.to)...)
-		if svc.UpdatedAt.After(v.Backup.At) || v.Backup.Volume != v.Name {
-			p.warn("%s has changed since the backup. If a password has, too: the database's users get the passwords that they had in the backup", svc.Spec.Name)
-		}
-	}
-	if one.loss == volume.NodeAway && p.snap.Nodes[v.From] != nil && slices.ContainsFunc(p.services(v.Name), func(svc *api.Service) bool { return !svc.Spec.Task.Singleton }) {
-		p.warn("if node %s is only cut off, its task may still write to the old copy there. These writes are not in the restored volume. "+
-			"The task is stopped when the node returns, and its copy stays unused", v.FromName)
-	}
-	return nil
 }
 
 func (p *preparation) warn(format string, args ...any) {

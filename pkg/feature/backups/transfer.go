@@ -101,7 +101,7 @@ func advance(snap *api.Snapshot, t *api.Transfer, failure error, now time.Time) 
 		t.Phase = api.TransferInstalling
 	default:
 		t.Phase, t.Ended, t.Error = api.TransferDone, now, ""
-		return append(volume.PlanRelocate(snap, t, now), planResume(snap, t, now)...)
+		return append(volume.PlanRelocate(snap, t, now), api.Merge(planResume(snap, t, now), planMigrations(snap, t, now))...)
 	}
 	return nil
 }
@@ -109,7 +109,7 @@ func advance(snap *api.Snapshot, t *api.Transfer, failure error, now time.Time) 
 // fail ends a transfer. Its target may have got volumes already, which no task may use. If the state has gone back, tasks
 // may have used them since, and their stamps decide.
 func fail(snap *api.Snapshot, t *api.Transfer, why string, now time.Time) (changes []api.Change) {
-	if snap.Nodes[t.To] != nil && t.Phase == api.TransferInstalling && !hasGoneBack(snap, t) {
+	if t.Phase == api.TransferInstalling && !hasGoneBack(snap, t) {
 		changes = volume.PlanShun(snap, t)
 	}
 	t.Phase, t.Ended, t.Error = api.TransferFailed, now, why
@@ -119,9 +119,13 @@ func fail(snap *api.Snapshot, t *api.Transfer, why string, now time.Time) (chang
 // mustFinish reports whether a transfer may have replaced some of the content that tasks use. It then cannot be
 // given up: the tasks could find old content in one volume and new content in another.
 func mustFinish(snap *api.Snapshot, t *api.Transfer) bool {
-	return t.Phase == api.TransferInstalling && snap.Nodes[t.To] != nil && slices.ContainsFunc(t.Volumes, func(v api.TransferVolume) bool {
-		abandoned := func(c volume.Copy) bool { return c.Node == t.To && c.Abandoned && slices.Contains(v.Slots, c.Slot) }
-		return v.From == t.To && !slices.ContainsFunc(volume.Read(snap).Get(v.Name).Copies, abandoned)
+	return t.Phase == api.TransferInstalling && slices.ContainsFunc(t.Volumes, func(v api.TransferVolume) bool {
+		to := t.TargetOf(v)
+		if v.From != to || snap.Nodes[to] == nil {
+			return false
+		}
+		abandoned := func(c volume.Copy) bool { return c.Node == to && c.Abandoned && slices.Contains(v.Slots, c.Slot) }
+		return !slices.ContainsFunc(volume.Read(snap).Get(v.Name).Copies, abandoned)
 	})
 }
 
@@ -131,19 +135,27 @@ func hasGoneBack(snap *api.Snapshot, t *api.Transfer) bool { return t.Epoch != s
 // mayHaveFailed reports whether the outcome of an installing transfer is unknown, because the state has gone back. Tasks may
 // have written to the source since, or to the target. The transfer then ends without a verdict, and the stamps decide.
 func mayHaveFailed(snap *api.Snapshot, t *api.Transfer) bool {
-	hasSource := slices.ContainsFunc(t.Volumes, func(v api.TransferVolume) bool { return v.From != t.To && snap.Nodes[v.From] != nil })
+	hasSource := slices.ContainsFunc(t.Volumes, func(v api.TransferVolume) bool { return v.From != t.TargetOf(v) && snap.Nodes[v.From] != nil })
 	return hasGoneBack(snap, t) && hasSource && !mustFinish(snap, t)
 }
 
-// isRefusal reports whether a node has refused a request before it changed anything.
+// errPartlyInstalled marks the error of a target if an earlier target has installed its volumes.
+var errPartlyInstalled = errors.New("only some volumes have their new content")
+
+// isRefusal reports whether a node has refused a request before any node changed anything.
 func isRefusal(err error) bool {
+	if errors.Is(err, errPartlyInstalled) {
+		return false
+	}
 	return errors.As(err, new(*nodeError)) && slices.Contains([]api.Code{api.CodeConflict, api.CodeInvalid, api.CodeNotFound}, api.CodeOf(err))
 }
 
 // checkViable returns an error if a transfer cannot go on.
 func checkViable(snap *api.Snapshot, t *api.Transfer) error {
-	if !volume.IsReady(snap, t.To) {
-		return fmt.Errorf("node %s is not available", t.ToName)
+	for _, v := range t.Volumes {
+		if !volume.IsReady(snap, t.TargetOf(v)) {
+			return fmt.Errorf("node %s is not available", t.TargetName(v))
+		}
 	}
 	if t.Phase == api.TransferInstalling && !mayHaveFailed(snap, t) {
 		return nil
@@ -203,8 +215,10 @@ func (r *runner) awaitListing(ctx context.Context) error {
 }
 
 func isListed(snap *api.Snapshot, t *api.Transfer) bool {
-	to := snap.Nodes[t.To]
-	return to == nil || !slices.ContainsFunc(t.Volumes, func(v api.TransferVolume) bool { return v.Staged != "" && to.Info.LacksVolume(v.Name) })
+	return !slices.ContainsFunc(t.Volumes, func(v api.TransferVolume) bool {
+		to := snap.Nodes[t.TargetOf(v)]
+		return to != nil && v.Staged != "" && to.Info.LacksVolume(v.Name)
+	})
 }
 
 // report makes progress known to the commands that watch the transfer.
@@ -217,7 +231,7 @@ func (r *runner) report(p *api.Progress) error {
 func (r *runner) fill(ctx context.Context) error {
 	for _, v := range r.t.Volumes {
 		if v.Backup != nil {
-			if err := r.stage(ctx, staging{order: v.Staged + "/restore", node: r.t.To, volume: v.Name, slot: v.Slots[0], scratch: v.Staged, backup: v.Backup}, r.report); err != nil {
+			if err := r.stage(ctx, staging{order: v.Staged + "/restore", node: r.t.TargetOf(v), volume: v.Name, slot: v.Slots[0], scratch: v.Staged, backup: v.Backup}, r.report); err != nil {
 				return err
 			}
 		}
@@ -261,11 +275,12 @@ func (r *runner) copyMoved(ctx context.Context, final bool) error {
 // copyVolume makes the first or the final copy of a volume. The final copy has the changes since v.Copied, so that
 // time is a part of the first copy's order, and is stored before the order starts.
 func (r *runner) copyVolume(ctx context.Context, v *api.TransferVolume, final bool) error {
+	to := r.t.TargetOf(*v)
 	order := func() string { return fmt.Sprintf("%s/copy/%d/%t", v.Staged, v.Copied.UnixNano(), final) }
-	if found, err := r.resume(ctx, r.t.To, order(), r.report); found {
+	if found, err := r.resume(ctx, to, order(), r.report); found {
 		return err
 	}
-	req := &api.PullVolumeRequest{Scratch: v.Staged, From: v.From, Grant: api.VolumeGrant{Volume: v.Name, To: r.t.To, Token: r.NewID(), Final: final}}
+	req := &api.PullVolumeRequest{Scratch: v.Staged, From: v.From, Grant: api.VolumeGrant{Volume: v.Name, To: to, Token: r.NewID(), Final: final}}
 	if final {
 		req.Grant.Since = v.Copied
 	}
@@ -285,17 +300,28 @@ func (r *runner) copyVolume(ctx context.Context, v *api.TransferVolume, final bo
 	if err != nil {
 		return err
 	}
-	return runOrder(ctx, r.server, r.t.To, order(), api.CallPullVolume, req, r.report)
+	return runOrder(ctx, r.server, to, order(), api.CallPullVolume, req, r.report)
 }
 
-// install has the target put the scratch volumes' content in place.
+// install has the targets put the scratch volumes' content in place.
 func (r *runner) install(ctx context.Context) error {
 	if err := r.awaitMirrors(ctx); err != nil {
 		return err
 	}
+	for i, to := range r.t.Targets() {
+		if err := r.installOn(ctx, to); err != nil && i > 0 {
+			return fmt.Errorf("%w: %w", errPartlyInstalled, err)
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *runner) installOn(ctx context.Context, to api.NodeID) error {
 	c, req := newCatalog(r.Replica.Snapshot()), &api.InstallRequest{}
 	for _, v := range r.t.Volumes {
-		if v.Staged == "" {
+		if v.Staged == "" || r.t.TargetOf(v) != to {
 			continue
 		}
 		one := api.Install{Volume: v.Name, Staged: v.Staged, Kept: v.Kept}
@@ -307,11 +333,11 @@ func (r *runner) install(ctx context.Context) error {
 	if len(req.Volumes) == 0 {
 		return nil
 	}
-	_ = r.report(&api.Progress{Step: "putting the content in place on " + r.t.ToName})
-	return r.onNode(ctx, r.t.To, func(ctx context.Context, n *api.Node) error {
+	return r.onNode(ctx, to, func(ctx context.Context, n *api.Node) error {
+		_ = r.report(&api.Progress{Step: "putting the content in place on " + n.Hostname})
 		kept, err := rpc.Do(ctx, r.Peers.Node(n), api.CallInstallVolumes, req)
 		for i := range r.t.Volumes {
-			if v := &r.t.Volumes[i]; err == nil && !slices.Contains(kept.Names, v.Kept) {
+			if v := &r.t.Volumes[i]; err == nil && r.t.TargetOf(*v) == to && !slices.Contains(kept.Names, v.Kept) {
 				v.Kept = ""
 			}
 		}

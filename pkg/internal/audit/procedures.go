@@ -155,6 +155,9 @@ func sumUpVolumes() {
 	stream(api.CallBackUpVolume, func(r *api.BackUpRequest) summary { return of(Changes, r.Volume, named("to", r.Store)) })
 	stream(api.CallVerifyBackup, func(r *api.VolumeRequest) summary { return of(Changes, r.Volume) })
 	unary(api.CallStartTransfer, func(r *api.TransferRequest) summary {
+		if r.Stack != nil {
+			return of(unlessPlanned(r.DryRun), string(r.Kind), named("stack", r.Stack.Into), named("from", r.Stack.From))
+		}
 		return of(unlessPlanned(r.DryRun), string(r.Kind), list(r.Volumes...), named("to", r.Node))
 	})
 	unary(api.CallCancelTransfer, func(r *api.TransferRef) summary { return of(Changes, r.Volume, r.ID) })

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
@@ -16,6 +17,10 @@ import (
 func describe(out io.Writer, t *api.Transfer) {
 	if running(t) {
 		fmt.Fprintf(out, "This %s is running already:\n", nounOf(t))
+	}
+	if t.Stack != nil {
+		describeStack(out, t)
+		return
 	}
 	for _, v := range t.Volumes {
 		switch b := v.Backup; {
@@ -40,23 +45,53 @@ func describe(out io.Writer, t *api.Transfer) {
 	}
 }
 
+// describeStack says what the restore of a stack will do. Each line has the source on the left.
+func describeStack(out io.Writer, t *api.Transfer) {
+	stack := t.Stack
+	fmt.Fprintf(out, "Stack %s gets the data of %s, which does not change:\n", stack.Into, sourceOf(stack))
+	for _, v := range t.Volumes {
+		if b := v.Backup; b != nil {
+			fmt.Fprintf(out, "  %s -> %s on %s: backup %s of %s (%s; %s, %s)\n",
+				b.Volume, v.Name, t.TargetName(v), humanize.ShortID(b.ID), timeOf(b), ago(b.At), contentOf(b), backupSize(b))
+		} else {
+			fmt.Fprintf(out, "  %s moves along to %s\n", v.Name, t.TargetName(v))
+		}
+	}
+	if len(stack.LeftOut) > 0 {
+		fmt.Fprintf(out, "Left out: %s.\n", strings.Join(stack.LeftOut, ", "))
+	}
+	fmt.Fprintf(out, "All tasks of %s stop for the last step. Its databases get the passwords of the backups.\n", stack.Into)
+	if len(stack.Migrations) > 0 {
+		fmt.Fprintf(out, "Then these migrations run again, before the services that wait for them: %s.\n", strings.Join(stack.Migrations, ", "))
+	}
+}
+
+// sourceOf names the stack whose backups a restore reads.
+func sourceOf(stack *api.StackTransfer) string {
+	if stack.Cluster != "" {
+		return fmt.Sprintf("stack %s of another cluster (%s)", stack.From, humanize.ShortID(stack.Cluster))
+	}
+	return "stack " + stack.From
+}
+
 // summarize says what a transfer has done, and where the previous content is.
 func summarize(out io.Writer, t *api.Transfer) {
 	for _, v := range t.Volumes {
+		to, hostname := t.TargetOf(v), t.TargetName(v)
 		if v.Backup != nil {
-			fmt.Fprintf(out, "%s is restored on %s, as of %s.\n", v.Name, t.ToName, timeOf(v.Backup))
+			fmt.Fprintf(out, "%s is restored on %s, as of %s.\n", v.Name, hostname, timeOf(v.Backup))
 		} else {
-			fmt.Fprintf(out, "%s is now on %s.\n", v.Name, t.ToName)
+			fmt.Fprintf(out, "%s is now on %s.\n", v.Name, hostname)
 		}
-		if v.Kept != "" && v.From != "" && v.From != t.To {
-			fmt.Fprintf(out, "  %[1]s had an old copy from an earlier time, which is now the volume %[2]s.\n    delete it:     orch volume rm %[2]s\n", t.ToName, v.Kept)
+		if v.Kept != "" && v.From != "" && v.From != to {
+			fmt.Fprintf(out, "  %[1]s had an old copy from an earlier time, which is now the volume %[2]s.\n    delete it:     orch volume rm %[2]s\n", hostname, v.Kept)
 		} else if v.Kept != "" {
 			fmt.Fprintf(out, "  Its previous content on %[1]s is in the volume %[3]s.\n    return to it:  orch volume use %[2]s --content %[3]s\n    delete it:     orch volume rm %[3]s\n",
-				t.ToName, v.Name, v.Kept)
+				hostname, v.Name, v.Kept)
 		}
-		if v.InMirror && !v.Mirrored && v.From != t.To {
+		if v.InMirror && !v.Mirrored && v.From != to {
 			fmt.Fprintf(out, "  The copies of its previous mirror become volumes called %s_mirror-DATE, until you remove them.\n", v.Name)
-		} else if v.From != "" && v.From != t.To && !v.Mirrored {
+		} else if v.From != "" && v.From != to && !v.Mirrored {
 			later := ""
 			if v.Lost {
 				later = " If that node comes back:"

@@ -22,44 +22,107 @@ Nothing is overwritten: the previous content stays until you remove it, and orch
 to it. A volume stays on its node if that is available. If the node changes, the other volumes of
 the same services go along.
 
+--stack with --from-stack gives a stack the data of another one, such as staging that of production.
+Volumes are paired by their keys in the compose files. All tasks of --stack stop once, and its
+migrations and pre_start steps run again. The command refuses if a volume has no partner or no
+backup, unless --except names it. If --stack has backups of its own, confirm that it is the one to
+overwrite: a script gives --accept overwrite:STACK.
+
 The cluster finishes a restore also if this command ends. Repeat the command to follow it again.`
+
+// restoreFlags select what a restore reads and replaces.
+type restoreFlags struct {
+	at      string
+	backups everyValue
+	lost    bool
+	stack   api.StackRestore
+}
+
+// everyValue is a flag for one string. It keeps all values, so that a second one can be refused.
+type everyValue []string
+
+func (v *everyValue) Set(value string) error {
+	*v = append(*v, value)
+	return nil
+}
+
+func (v *everyValue) String() string { return strings.Join(*v, ",") }
+func (v *everyValue) Type() string   { return "string" }
+
+const stackForm = "`orch volume restore --stack STACK --from-stack OTHER` gives STACK the data of OTHER"
 
 func newRestoreCommand(c *cli.Daemon) *cobra.Command {
 	f, req := transferFlags{ask: true}, api.TransferRequest{Kind: api.TransferRestore}
-	var at string
-	var lost bool
+	var which restoreFlags
 	cmd := &cobra.Command{
 		Use:   "restore [VOLUME...]",
-		Short: "Restore volumes from backups, on any node",
+		Short: "Restore volumes from backups, on any node or into another stack",
 		Long:  restoreHelp,
 		Example: `  orch volume restore blog_dbdata
   orch volume restore blog_dbdata --at "2026-01-31 15:04" --node n3
-  orch volume restore --lost                  # the services' volumes on lost nodes`,
-		Args: cli.ArgsIf("either names of volumes or --lost", func(args []string) bool { return lost != (len(args) > 0) }),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if cmd.Flags().Changed("backup") && req.Backup == "" { // an unset variable must not select the newest backup
-				return errors.New("--backup is empty: give an ID from `orch volume backups`")
+  orch volume restore --lost                  # the services' volumes on lost nodes
+  orch volume restore --stack staging --from-stack shop --at 24h --except redis`,
+		Args: cli.ArgsIf("either names of volumes or --lost, or only --stack with --from-stack", which.allows),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := which.fill(cmd, &req); err != nil {
+				return err
 			}
-			if cmd.Flags().Changed("at") {
-				if req.At, err = ParseAt(at, time.Now()); err != nil {
-					return err
-				}
-			}
-			if lost {
+			if which.lost {
 				return f.restoreLost(cmd, c, req)
 			}
-			req.Volumes = args
+			if req.Stack == nil {
+				req.Volumes = args
+			}
 			return f.run(cmd, c, req)
 		},
 	}
-	cmd.Flags().StringVar(&at, "at", "", "use the newest backup at this `time`: a local date with or without a time, RFC 3339, or a duration before now such as 2h")
-	cmd.Flags().StringVar(&req.Backup, "backup", "", "use the backup with this `ID`, from orch volume backups")
-	cmd.Flags().StringVar(&req.Node, "node", "", "restore on this `NODE` (default: the volume's node, or else one that suits its services)")
-	cmd.Flags().BoolVar(&lost, "lost", false, "restore every volume that a service uses, that has a backup, and that is lost: its node is down or removed, or no longer has the data")
+	flags := cmd.Flags()
+	flags.StringVar(&which.at, "at", "", "use the newest backup at this `time`: a local date with or without a time, RFC 3339, or a duration before now such as 2h")
+	flags.Var(&which.backups, "backup", "use the backup with this `ID`, from orch volume backups")
+	flags.StringVar(&req.Node, "node", "", "restore on this `NODE` (default: the volume's node, or else one that suits its services)")
+	flags.BoolVar(&which.lost, "lost", false, "restore every volume that a service uses, that has a backup, and that is lost: its node is down or removed, or no longer has the data")
+	flags.StringVar(&which.stack.Into, "stack", "", "overwrite the volumes of this `STACK` with the backups of --from-stack")
+	flags.StringVar(&which.stack.From, "from-stack", "", "with --stack: read the backups of this `STACK`, which does not change")
+	flags.StringSliceVar(&which.stack.Except, "except", nil, "with --stack: leave out the volume with this `KEY` in the compose file; repeat it for each")
 	f.define(cmd, &req)
 	cmd.MarkFlagsMutuallyExclusive("at", "backup")
 	cmd.MarkFlagsMutuallyExclusive("lost", "backup")
-	return cmd
+	return cli.WithAccept(cmd)
+}
+
+func (r *restoreFlags) namesStack() bool { return r.stack.Into != "" || r.stack.From != "" }
+
+// allows reports whether the arguments and flags choose the volumes in exactly one way.
+func (r *restoreFlags) allows(volumes []string) bool {
+	if r.namesStack() {
+		return !r.lost && len(volumes) == 0
+	}
+	return r.lost != (len(volumes) > 0)
+}
+
+// fill completes a request from the flags.
+func (r *restoreFlags) fill(cmd *cobra.Command, req *api.TransferRequest) (err error) {
+	choosesCopy := len(r.backups) > 0 || req.Node != "" || req.From != ""
+	switch {
+	case len(r.backups) > 1:
+		return errors.New("--backup takes one ID, for the first volume: --at TIME selects the backups of several volumes, and " + stackForm)
+	case slices.Contains(r.backups, ""): // an unset variable must not select the newest backup
+		return errors.New("--backup is empty: give an ID from `orch volume backups`")
+	case !r.namesStack() && cmd.Flags().Changed("except"):
+		return errors.New("--except needs --stack: " + stackForm)
+	case r.namesStack() && (r.stack.Into == "" || r.stack.From == ""):
+		return errors.New("name both stacks: " + stackForm)
+	case r.namesStack() && choosesCopy:
+		return errors.New("--stack takes no --backup, --node or --from: each volume stays on its node, and --at TIME selects the backups")
+	case r.namesStack():
+		req.Stack = &r.stack
+	case len(r.backups) == 1:
+		req.Backup = r.backups[0]
+	}
+	if cmd.Flags().Changed("at") {
+		req.At, err = ParseAt(r.at, time.Now())
+	}
+	return err
 }
 
 // copyName identifies a node's copy of a volume.

@@ -70,6 +70,9 @@ func (f *transferFlags) confirm(cmd *cobra.Command, planned *api.Transfer) error
 	if !f.ask || f.plan.Only || running(planned) {
 		return nil
 	}
+	if planned.Stack != nil {
+		return cli.Ask(cmd, fmt.Sprintf("Overwrite the data of stack %s with that of %s?", planned.Stack.Into, sourceOf(planned.Stack)))
+	}
 	return cli.Ask(cmd, "Continue?")
 }
 
@@ -77,7 +80,7 @@ func (f *transferFlags) confirm(cmd *cobra.Command, planned *api.Transfer) error
 func (f *transferFlags) note(t *api.Transfer) {
 	f.plan.Warnings = append(f.plan.Warnings, t.Warnings...)
 	for _, v := range t.Volumes {
-		fields := []api.FieldChange{{Field: "node", From: v.FromName, To: t.ToName}}
+		fields := []api.FieldChange{{Field: "node", From: v.FromName, To: t.TargetName(v)}}
 		if v.Backup != nil {
 			fields = append(fields, api.FieldChange{Field: "backup", To: v.Backup.ID})
 		} else if v.Staged != "" && t.Kind == api.TransferUse {
@@ -124,7 +127,9 @@ func (f *transferFlags) carryOut(cmd *cobra.Command, c *cli.Daemon, req api.Tran
 
 // pinned returns a request for the node and the backups that the user has seen, even if a newer backup ends meanwhile.
 func pinned(req api.TransferRequest, planned *api.Transfer) *api.TransferRequest {
-	req.Node = string(planned.To)
+	if req.Stack == nil { // the volumes of a stack have several nodes
+		req.Node = string(planned.To)
+	}
 	if req.Kind != api.TransferRestore || req.Backup != "" {
 		return &req
 	}
@@ -135,7 +140,7 @@ func pinned(req api.TransferRequest, planned *api.Transfer) *api.TransferRequest
 	for _, v := range planned.Volumes {
 		switch {
 		case v.Backup == nil:
-		case len(planned.Volumes) == 1:
+		case len(planned.Volumes) == 1 && req.Stack == nil:
 			req.Backup = v.Backup.ID
 		case v.Backup.At.After(req.At): // each is its volume's newest at that time
 			req.At = v.Backup.At

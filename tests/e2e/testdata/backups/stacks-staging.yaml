@@ -1,0 +1,3 @@
+# Staging's mirror for stacks.yaml.
+volumes:
+  files: {x-orch: {copies: 2, size: 320m}}
