@@ -11,7 +11,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/lab"
 	"github.com/orch-dev/orch/tests/images"
 	"github.com/orch-dev/orch/tests/need"
 )
