@@ -57,7 +57,7 @@ import (
 
 // newRootCommand returns orch with all its commands, in the order in which help shows them.
 func newRootCommand() *cobra.Command {
-	return newCommands(&cli.Daemon{LocalSocket: localSocket}, completeArguments)
+	return newCommands(&cli.Daemon{LocalSocket: localSocket, LocalState: localState}, completeArguments)
 }
 
 // newCommands is newRootCommand for a daemon. addCompletions gets the root, with the commands that are about the cluster.

@@ -17,6 +17,9 @@ import (
 // localSocket is where the daemon on this machine listens by default.
 const localSocket = node.DefaultRunDir + "/" + node.SocketName
 
+// localState is where that daemon keeps its state by default.
+const localState = node.DefaultStateDir
+
 func newDaemonCommand() *cobra.Command {
 	cfg := node.DefaultConfig()
 	cfg.Version = version

@@ -8,8 +8,8 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 )
 
-// localSocket is empty, because no daemon runs on this system.
-const localSocket = ""
+// localSocket and localState are empty, because no daemon runs on this system.
+const localSocket, localState = "", ""
 
 func newDaemonCommand() *cobra.Command {
 	return &cobra.Command{Use: "daemon", Short: "Run this node's daemon"}

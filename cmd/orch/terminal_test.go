@@ -39,6 +39,7 @@ func TestNothingSteersTheTerminal(t *testing.T) {
 		why.Tasks = []api.Why{why}
 		return &why, nil
 	})
+	clitest.ServeCluster(mux, clitest.Hostile)
 	rpc.Serve(mux, api.CallDeploy, func(context.Context, *api.DeployRequest) (*api.DeployResponse, error) {
 		return &api.DeployResponse{Warnings: []string{clitest.Hostile}, Services: []api.ServiceChange{{Name: clitest.Hostile, Action: "created"}}}, nil
 	})
@@ -164,6 +165,7 @@ func TestContentIsExact(t *testing.T) {
 // On a terminal, only orch itself moves the cursor during a deploy.
 func TestProgressSteersAlone(t *testing.T) {
 	mux := rpc.NewMux()
+	clitest.ServeCluster(mux, clitest.Hostile)
 	rpc.Serve(mux, api.CallDeploy, func(context.Context, *api.DeployRequest) (*api.DeployResponse, error) {
 		return &api.DeployResponse{Services: []api.ServiceChange{{Name: "blog_web", Action: "created"}}}, nil
 	})

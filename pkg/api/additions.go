@@ -49,6 +49,21 @@ var Additions = []Addition{
 		},
 	},
 	{
+		// It may be stored: 0.6.0 drops the name, and the compose files that have it are then refused.
+		Name: "a cluster's `--name`",
+		Request: func(request any) bool {
+			update, is := request.(*UpdateClusterRequest)
+			return is && update.Name != nil
+		},
+	},
+	{
+		Name: "`orch node rm --drain`",
+		Request: func(request any) bool {
+			remove, is := request.(*RemoveNodeRequest)
+			return is && (remove.Leave || remove.DryRun)
+		},
+	},
+	{
 		// A leader of 0.6.0 would start the tasks on the empty volume.
 		Name:   "the copy of a service's files into its new volume",
 		Stored: func(c *Change) bool { return c.Record != nil && c.Record.Kind == VolumeImports.Name },

@@ -49,6 +49,9 @@ var (
 // Answered by a manager to another one that has no leader.
 var CallQuorumWatch = unary[Empty, QuorumWatch]("/orch.agent/QuorumWatch", AccessManager, ByNode, Reads)
 
+// CallDismiss makes a node leave its cluster. The node answers once the cluster has removed it, and then cleans up.
+var CallDismiss = unary[Empty, Empty]("/orch.agent/Dismiss", AccessManager, ByNode, Writes)
+
 // Answered by a node to the new holder of a floating address.
 var CallFollowHolder = unary[FollowHolderRequest, OpenFlows]("/orch.agent/FollowHolder", AccessMember, ByNode, Writes)
 

@@ -49,7 +49,9 @@ type Options struct {
 
 // Project is a stack, ready to be deployed. All lists are sorted by name, except Builds.
 type Project struct {
-	Stack    string
+	Stack string
+	// Cluster is x-orch.cluster: the name or ID of the only cluster that may get the stack. Empty: any.
+	Cluster  string
 	Services []api.ServiceSpec
 	// Builds lists the images to build before the deploy, in this order.
 	Builds []Build
@@ -116,30 +118,14 @@ var stackName = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,62}$`)
 func Load(ctx context.Context, stack string, sources []Source, opts Options) (*Project, error) {
 	given := nameOf(sources, opts.Env)
 	unused := stack != "" && given != "" && given != stack
-	usual := cmp.Or(opts.Env["COMPOSE_PROJECT_NAME"], given, loader.NormalizeProjectName(filepath.Base(opts.WorkingDir)))
+	usual := usualName(sources, opts)
 	stack = cmp.Or(stack, usual)
-	if !stackName.MatchString(stack) {
-		return nil, &Problems{List: []Problem{{
-			Message: `"` + stack + `" is not a valid stack name`,
-			Hint:    "use 1 to 63 lower-case letters, digits, - and _, starting with a letter or digit",
-		}}}
+	files, err := scanFiles(stack, sources, opts)
+	if err != nil {
+		return nil, err
 	}
-	if len(sources) == 0 {
-		return nil, &Problems{List: []Problem{{Message: "no compose file given"}}}
-	}
-	env := map[string]string{}
-	maps.Copy(env, opts.Env)
-	env["COMPOSE_PROJECT_NAME"] = stack
-	opts.Env = env
-
-	files := &scan{env: env, dir: opts.WorkingDir, places: map[string]place{}, read: map[string]reading{}, unset: map[string][]string{}, jobs: map[string]bool{}}
-	files.overrides = newOverrides()
-	files.parsed, files.extended = map[string][]*yaml.Node{}, map[string]bool{}
-	files.envWarnings = opts.EnvWarnings
-	files.made, files.hasUse = map[string][]madeValue{}, map[api.VariableUse]bool{}
-	for _, s := range sources {
-		files.file(s)
-	}
+	opts.Env = files.env
+	cluster := files.cluster()
 	if len(files.problems) > 0 {
 		return nil, files.refusal(files.problems)
 	}
@@ -150,6 +136,7 @@ func Load(ctx context.Context, stack string, sources []Source, opts Options) (*P
 	c := newConverter(stack, model, files)
 	c.askDeployed, c.remote = opts.Deployed, opts.Remote
 	c.hasCluster = opts.Deployed != nil
+	c.project.Cluster = cluster
 	if unused {
 		files.warnAt("name", "ignored, because the command line names the stack", "")
 	}
@@ -163,6 +150,37 @@ func Load(ctx context.Context, stack string, sources []Source, opts Options) (*P
 	files.warnSecondStack(model, usual, opts.Deployed)
 	c.project.Warnings = newProblems(c.withoutUndeployed(files.mergedWarnings())).List
 	return c.project, nil
+}
+
+// usualName returns the stack's name for a command line that gives none.
+func usualName(sources []Source, opts Options) string {
+	return cmp.Or(opts.Env["COMPOSE_PROJECT_NAME"], nameOf(sources, opts.Env), loader.NormalizeProjectName(filepath.Base(opts.WorkingDir)))
+}
+
+// scanFiles scans the files of a stack. The result has their problems.
+func scanFiles(stack string, sources []Source, opts Options) (*scan, error) {
+	if !stackName.MatchString(stack) {
+		return nil, &Problems{List: []Problem{{
+			Message: `"` + stack + `" is not a valid stack name`,
+			Hint:    "use 1 to 63 lower-case letters, digits, - and _, starting with a letter or digit",
+		}}}
+	}
+	if len(sources) == 0 {
+		return nil, &Problems{List: []Problem{{Message: "no compose file given"}}}
+	}
+	env := map[string]string{}
+	maps.Copy(env, opts.Env)
+	env["COMPOSE_PROJECT_NAME"] = stack
+
+	files := &scan{env: env, dir: opts.WorkingDir, places: map[string]place{}, read: map[string]reading{}, unset: map[string][]string{}, jobs: map[string]bool{}}
+	files.overrides = newOverrides()
+	files.parsed, files.extended = map[string][]*yaml.Node{}, map[string]bool{}
+	files.envWarnings = opts.EnvWarnings
+	files.made, files.hasUse = map[string][]madeValue{}, map[api.VariableUse]bool{}
+	for _, s := range sources {
+		files.file(s)
+	}
+	return files, nil
 }
 
 // nameOf returns the stack's name from the last file that has one.

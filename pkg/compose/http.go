@@ -18,7 +18,7 @@ import (
 const routesKey = "services.*.x-orch.http"
 
 var httpRules = []rule{
-	{"x-orch.*", warned, "only http, entrypoints and docker_socket have a meaning for all services"},
+	{"x-orch.*", warned, "only cluster, http, entrypoints, docker_socket and accept_risks have a meaning for all services"},
 	{"x-orch.http", honoured, ""},
 	{"x-orch.entrypoints", honoured, ""},
 	{"services.*.x-orch.entrypoints", honoured, ""},

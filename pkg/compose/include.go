@@ -254,9 +254,17 @@ func isFile(name string) bool {
 // Environment adds the variables of files with NAME=VALUE lines to env, whose own values
 // take precedence. The warnings name lines that refer to an unset variable, or may be misread.
 func Environment(env map[string]string, files []string) (completed map[string]string, warnings []Problem, err error) {
-	completed = map[string]string{}
+	if completed, warnings, err = fileVariables(env, files); err == nil {
+		maps.Copy(completed, env)
+	}
+	return completed, warnings, err
+}
+
+// fileVariables returns the variables that files set, also those that env overrides.
+func fileVariables(env map[string]string, files []string) (vars map[string]string, warnings []Problem, err error) {
+	vars = map[string]string{}
 	for _, file := range files {
-		more, err := readVariables(file, "", completed, dotenv.LookupFn(lookup(env)))
+		more, err := readVariables(file, "", vars, dotenv.LookupFn(lookup(env)))
 		if err != nil {
 			return nil, nil, errors.New(cannotRead(file, "", err))
 		}
@@ -268,15 +276,23 @@ func Environment(env map[string]string, files []string) (completed map[string]st
 			warnings = append(warnings, problem)
 		}
 	}
-	maps.Copy(completed, env)
-	return completed, warnings, nil
+	return vars, warnings, nil
 }
 
 // ProjectEnvironment adds the variables of the given files to env. Without files it uses
 // the .env file in the compose files' directory, if it exists.
 func ProjectEnvironment(env map[string]string, dir string, files []string) (completed map[string]string, warnings []Problem, err error) {
+	return Environment(env, orDotEnv(files, dir))
+}
+
+// ProjectVariables returns only the variables of the files that ProjectEnvironment reads, also those that env overrides.
+func ProjectVariables(env map[string]string, dir string, files []string) (vars map[string]string, warnings []Problem, err error) {
+	return fileVariables(env, orDotEnv(files, dir))
+}
+
+func orDotEnv(files []string, dir string) []string {
 	if len(files) == 0 {
-		files = dotEnv(dir)
+		return dotEnv(dir)
 	}
-	return Environment(env, files)
+	return files
 }

@@ -211,6 +211,7 @@ var serviceRules = []rule{
 	{"services.*.x-orch.return", honoured, ""},
 	{"services.*.x-orch.docker_socket", honoured, ""},
 	{"x-orch.docker_socket", honoured, ""},
+	{clusterKey, honoured, ""},
 }
 
 var deployRules = []rule{

@@ -43,6 +43,7 @@ func hasRule(path string) bool {
 func TestEveryRuleHasAKey(t *testing.T) {
 	ours := []string{"services.*.x-orch", "services.*.x-orch.progress_deadline", "services.*.x-orch.fail_on_errors", "services.*.x-orch.max_concurrent", "services.*.x-orch.singleton", "services.*.x-orch.on_address_change", "services.*.x-orch.on_address_change.timeout", "services.*.x-orch.affinity", "services.*.x-orch.prefer", "services.*.x-orch.eject", "services.*.x-orch.slow_start", "services.*.x-orch.client_wait", "services.*.x-orch.return", "networks.*.driver_opts.encrypted", "volumes.*.x-orch", "volumes.*.x-orch.writers", "volumes.*.x-orch.cache", "x-orch", "x-orch.*", "x-orch.http", "x-orch.docker_socket", "services.*.x-orch.docker_socket", "x-orch.entrypoints", "services.*.x-orch.entrypoints"}
 	ours = append(ours, "services.*.secrets.[].x-orch", "services.*.secrets.[].x-orch.env")
+	ours = append(ours, clusterKey)
 	known := schema.AttributePaths()
 	for path, r := range rules {
 		found := strings.HasPrefix(path, "jobs.*.x-orch")

@@ -10,6 +10,7 @@ import (
 var misplaced = map[string]string{
 	"services.*.x-orch.allow":           "write it in a port of the long form, as x-orch: {allow: [...]}, or in a route of http",
 	"services.*.ports.[].x-orch.exempt": "write it in the service's x-orch: it applies to all limits of the service",
+	"services.*.x-orch.cluster":         misplacedCluster,
 	"services.*.x-orch.rate":            "write it in a route, as http: {host: ..., rate: 50/s}",
 	"services.*.x-orch.limit.rate":      "write connections for new connections, or the rate of a route for requests",
 }

@@ -84,6 +84,7 @@ func (s *scan) item(n *yaml.Node, at, path, pattern string) {
 // mapping. Only the merged files show that, so the warning is provisional.
 func (s *scan) reset(tag *yaml.Node, at string) {
 	s.overrides.resets[s.written(at)] = len(s.warnings)
+	s.read[at] = reading{}
 	s.warn(tag, at, "!reset has no effect on a value from a list or from <<", "remove the value there, or replace all values with !override")
 }
 

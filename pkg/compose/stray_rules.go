@@ -19,6 +19,7 @@ var ruleHomes = map[string]string{
 
 	"backup":    misplacedBackup + "; bind mounts and anonymous volumes cannot be backed up",
 	"copies":    misplacedCopies + "; bind mounts and anonymous volumes cannot be mirrored",
+	"cluster":   misplacedCluster,
 	"singleton": "write x-orch: {singleton: true} directly under the service",
 }
 

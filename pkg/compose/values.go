@@ -52,6 +52,7 @@ var checks = map[string]func(value string) finding{
 	"services.*.deploy.placement.preferences.[].spread": checkPreference,
 	"services.*.configs.[].mode":                        checkFileMode,
 	"services.*.secrets.[].mode":                        checkFileMode,
+	clusterKey:                                          checkCluster,
 	"x-orch.http":                                       checkAllRoutes,
 	"networks.*.driver":                                 checkNetworkDriver,
 	"networks.*.driver_opts.encrypted":                  checkEncrypted,

@@ -25,6 +25,7 @@ func TestUpdateCluster(t *testing.T) {
 		"a timeout longer than a lease": {ElectionTimeout: d(3 * time.Second), Lease: d(4 * time.Second)},
 		"too short a lease":             {Lease: d(time.Second)},
 		"too short a certificate life":  {CertificateLife: d(time.Second)},
+		"a name that no file can have":  {Name: new("My Cluster")},
 		"a return that is none":         {Return: ret("nat")},
 	} {
 		before := s.Replica.Index()
@@ -47,6 +48,11 @@ func TestUpdateCluster(t *testing.T) {
 	settings := must(s.Settings.ClusterSettings(ctx, &api.Empty{}))
 	if settings.ElectionTimeout != time.Second || settings.Lease != 10*time.Second || settings.CertificateLife != time.Hour || settings.Autolock || settings.Return != api.ReturnDSR {
 		t.Errorf("shown: %+v", settings)
+	}
+
+	must(s.Settings.UpdateCluster(ctx, &api.UpdateClusterRequest{Name: new("production")}))
+	if got := must(s.Settings.ClusterSettings(ctx, &api.Empty{})).Name; got != "production" {
+		t.Errorf("the cluster's name is %q", got)
 	}
 
 	index := s.Replica.Index()

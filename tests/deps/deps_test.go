@@ -282,7 +282,7 @@ var rules = map[string]rule{
 	"cmd/orch/internal/retry":      {ours: []string{"pkg/api"}},
 	"cmd/orch/internal/setup":      {ours: append(commandLine("cli", "contexts", "humanize", "packages", "remote", "retry"), "pkg/api", "pkg/doctor", "pkg/input", "pkg/ipam", "pkg/network", "pkg/pki", "pkg/sizing", "internal/hostneeds"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/specflags":  {ours: append(commandLine("cliflag"), "pkg/api", "pkg/compose", "pkg/overview"), outside: []string{"github.com/spf13"}},
-	"cmd/orch/internal/stackfiles": {ours: append(commandLine("cli"), "pkg/api", "pkg/compose", "pkg/input"), outside: []string{"github.com/compose-spec/compose-go/v2", "github.com/spf13"}},
+	"cmd/orch/internal/stackfiles": {ours: append(commandLine("cli", "contexts"), "pkg/api", "pkg/compose", "pkg/input"), outside: []string{"github.com/compose-spec/compose-go/v2", "github.com/spf13"}},
 	"cmd/orch/internal/table":      {ours: commandLine("filter", "fit", "humanize", "templates", "terminal"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/templates":  {ours: append(commandLine("fit"), "pkg/dockerview")},
 	"cmd/orch/internal/terminal":   {ours: append(commandLine(), "pkg/plain"), outside: []string{"golang.org/x/term"}},

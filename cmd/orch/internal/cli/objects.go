@@ -38,14 +38,19 @@ func WithSelf(cmd *cobra.Command, c *Daemon, names []string) ([]string, error) {
 	return out, nil
 }
 
-// AskSelf returns the node that the command talks to. It asks that node itself, so --consistent and --stale do
-// not matter.
-func AskSelf(cmd *cobra.Command, c *Daemon) (*api.Node, error) {
+// AskInfo describes the node that the command talks to, and its cluster. It asks that node itself, so --consistent
+// and --stale do not matter.
+func AskInfo(cmd *cobra.Command, c *Daemon) (*api.Info, error) {
 	client, err := c.Client()
 	if err != nil {
 		return nil, err
 	}
-	info, err := rpc.Do(rpc.WithRead(cmd.Context(), api.ReadLeased), client, api.CallInfo, &api.Empty{})
+	return rpc.Do(rpc.WithRead(cmd.Context(), api.ReadLeased), client, api.CallInfo, &api.Empty{})
+}
+
+// AskSelf returns the node that the command talks to.
+func AskSelf(cmd *cobra.Command, c *Daemon) (*api.Node, error) {
+	info, err := AskInfo(cmd, c)
 	if err != nil {
 		return nil, err
 	}

@@ -57,6 +57,16 @@ func ServeLocal(t *testing.T, mux http.Handler) string {
 	}
 }
 
+// ServeCluster makes a fake daemon say that it belongs to a cluster of this release, with this name.
+func ServeCluster(mux *rpc.Mux, name string) {
+	rpc.Serve(mux, api.CallInfo, func(context.Context, *api.Empty) (*api.Info, error) {
+		return &api.Info{ClusterID: "ours", ClusterName: name, Nodes: 1}, nil
+	})
+	rpc.Serve(mux, api.CallLeader, func(context.Context, *api.Empty) (*api.ClusterProtocol, error) {
+		return &api.ClusterProtocol{Lowest: api.ThisProtocol}, nil
+	})
+}
+
 // OpenTerminal returns a terminal, and a file to read its output from.
 func OpenTerminal(t *testing.T) (shown, tty *os.File) {
 	t.Helper()

@@ -73,6 +73,7 @@ func settingsRows(s *api.ClusterSettings) [][]string {
 		ret = "dsr: replies go directly to the client"
 	}
 	rows := [][]string{
+		{"  Name", cmp.Or(s.Name, "none")},
 		{"  Nodes", fmt.Sprintf("%d (%d managers)", s.Nodes, s.Managers)},
 		{"  Pool", fmt.Sprintf("%s and %s", s.Pool, api.Pool6(s.ID))},
 		{"  VXLAN port", fmt.Sprint(cmp.Or(s.VXLANPort, api.OverlayPort))},
@@ -136,6 +137,7 @@ func days(d time.Duration) string {
 }
 
 func newUpdateCommand(c *cli.Daemon) *cobra.Command {
+	var name string
 	var autolock, page, detach bool
 	var pagePort uint16
 	var election, lease, life, gossipLife time.Duration
@@ -160,7 +162,7 @@ renewed at once.`,
 				Lease: cliflag.Given(cmd, "lease", &lease), CertificateLife: cliflag.Given(cmd, "certificate-life", &life),
 				GossipKeyLife: cliflag.Given(cmd, "gossip-key-life", &gossipLife), Return: cliflag.Given(cmd, "return", &ret),
 				UI: cliflag.Given(cmd, "ui", &page), UIPort: cliflag.Given(cmd, "ui-port", &pagePort),
-				Encryption: cliflag.Given(cmd, "encryption", &encryption),
+				Encryption: cliflag.Given(cmd, "encryption", &encryption), Name: cliflag.Given(cmd, "name", &name),
 			}
 			var err error
 			if err = http.Apply(cmd, req); err != nil {
@@ -189,6 +191,7 @@ renewed at once.`,
 		},
 	}
 	f := cmd.Flags()
+	f.StringVar(&name, "name", "", "`name` of the cluster, for x-orch.cluster in compose files; \"\" for none")
 	f.BoolVar(&autolock, "autolock", false, "require an unlock key after a manager restarts")
 	f.DurationVar(&election, "election-timeout", api.DefaultElectionTimeout, "silence of the leader before an election, up to twice this; increase it for slow disks or networks")
 	f.DurationVar(&lease, "lease", api.DefaultLease, "how long a node may be silent before its tasks are replaced")

@@ -133,6 +133,9 @@ func infoRows(info *api.Info) [][]string {
 		[]string{"  Certificate", "until " + humanize.Minute(info.CertificateEnds)},
 		[]string{"Cluster", info.ClusterID},
 	)
+	if info.ClusterName != "" {
+		rows = append(rows, []string{"  Name", info.ClusterName})
+	}
 	rows = append(rows, clusterRows(info)...)
 	if r := info.Raft; r != nil {
 		rows = append(rows,

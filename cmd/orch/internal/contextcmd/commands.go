@@ -22,7 +22,7 @@ that orch user add writes on a manager, or through ssh, and stored in ~/.orch. T
 is the daemon on this machine. For a single command, choose with --context, `+cli.ContextVariable+` or --host.
 
 In CI, set `+contexts.Variable+` to the content of the access file instead. Nothing is stored then.`,
-		newCreateCommand(), newListCommand(c), newUseCommand(), newShowCommand(c), newUpdateCommand(),
+		newCreateCommand(c), newListCommand(c), newUseCommand(), newShowCommand(c), newUpdateCommand(),
 		newRemoveCommand(), newDockerCommand(c))
 }
 
@@ -33,7 +33,7 @@ type contextFlags struct {
 	ssh        sshFlag
 }
 
-func newCreateCommand() *cobra.Command {
+func newCreateCommand(c *cli.Daemon) *cobra.Command {
 	f := &contextFlags{}
 	cmd := &cobra.Command{
 		Use:   "create NAME [--from FILE] [--ssh USER@HOST...]",
@@ -42,7 +42,9 @@ func newCreateCommand() *cobra.Command {
 managers' port need not be reachable from here.
 
 With --ssh alone, the command logs in to a manager as root or with sudo, and adds an admin for the
-context.`,
+context.
+
+On a machine without a daemon, the first context becomes the current one.`,
 		Example: `  orch context create work --from alice.orch
   orch context create work --from alice.orch --ssh alice@a
   orch context create work --ssh root@a root@b root@c`,
@@ -61,8 +63,7 @@ context.`,
 			if err := f.create(cmd, store, args); err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "To use it for all commands, run `orch context use %s`; for one command, `orch --context %s ...`.\n", name, name)
-			return nil
+			return selectIfOnly(cmd, c, store, name)
 		},
 	}
 	cmd.Flags().StringVar(&f.from, "from", "", "access `file` from orch user add, - for standard input")
@@ -71,6 +72,23 @@ context.`,
 	f.ssh.define(cmd, "a name for the context")
 	cmd.MarkFlagsMutuallyExclusive("from", "user")
 	return cmd
+}
+
+// selectIfOnly makes a new context the current one if commands have nothing else to talk to.
+func selectIfOnly(cmd *cobra.Command, c *cli.Daemon, store *contexts.Store, name string) error {
+	names, err := store.Names()
+	if err != nil {
+		return err
+	}
+	if len(names) > 1 || c.IsInstalled() {
+		fmt.Fprintf(cmd.OutOrStdout(), "To use it for all commands, run `orch context use %s`; for one command, `orch --context %s ...`.\n", name, name)
+		return nil
+	}
+	if err := store.Use(name); err != nil {
+		return err
+	}
+	fmt.Fprintf(cmd.OutOrStdout(), "%s is the current context.\n", name)
+	return nil
 }
 
 func (f *contextFlags) create(cmd *cobra.Command, store *contexts.Store, args []string) (err error) {

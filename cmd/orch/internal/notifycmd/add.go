@@ -72,7 +72,7 @@ func newAddCommand(c *cli.Daemon) *cobra.Command {
 	f.StringVar((*string)(&req.Type), "type", "", "webhook, slack, discord, ntfy or mail (default: by the URL)")
 	f.DurationVar(&req.After, "after", 0, fmt.Sprintf("how long a problem must last, or be gone, before a message (default %v)", api.DefaultNotifyAfter))
 	f.BoolVar(&req.Deploys, "deploys", false, "send successful deploys too")
-	f.StringVar(&req.Cluster, "cluster-name", "", "the cluster's name in messages (default: as for the other targets, or the cluster's ID)")
+	f.StringVar(&req.Cluster, "cluster-name", "", "the cluster's name in messages (default: as for the other targets, or the cluster's own name or ID)")
 	f.BoolVar(&heartbeat, "heartbeat", false, "send no messages, but call the URL regularly while the cluster has a leader")
 	f.DurationVar(&req.Every, "every", 0, fmt.Sprintf("the interval of the heartbeat (default %v)", api.DefaultHeartbeatEvery))
 	f.StringVar(&caFile, "ca-cert", "", "`file` with the certificate of the server's private CA (PEM)")

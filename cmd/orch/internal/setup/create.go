@@ -29,7 +29,7 @@ machines, only the first. This computer gets a context for the cluster, which go
 ` + machinesHelp,
 		Example: "  orch cluster create root@192.0.2.1 root@192.0.2.2 root@192.0.2.3\n  orch cluster create --name staging --package ./dist --yes admin@staging",
 	}, n.create)
-	cmd.Flags().StringVar(&n.name, "name", "", "`name` of the new context (default "+defaultContext+")")
+	cmd.Flags().StringVar(&n.name, "name", "", "`name` of the cluster and of its context (default: the context "+defaultContext+", and a cluster without a name)")
 	cmd.Flags().StringVar(&n.pool, "pool", "", "address pool, `CIDR`, of tasks and virtual IPs, as in orch init")
 	cmd.Flags().Uint16Var(&n.vxlanPort, "vxlan-port", 0, "UDP `port` of VXLAN between nodes, as in orch init")
 	cmd.Flags().StringVar((*string)(&n.encryption), "encryption", string(api.EncryptionAuto), "encrypt all traffic between the tasks of two nodes, as in orch cluster update")
@@ -82,6 +82,9 @@ func (n *creation) create(ctx context.Context, destinations []string) (err error
 			return err
 		}
 	}
+	if err := n.nameCluster(ctx); err != nil {
+		return err
+	}
 	if err := n.grow(ctx, p); err != nil {
 		return err
 	}
@@ -94,6 +97,23 @@ func (n *creation) create(ctx context.Context, destinations []string) (err error
 	}
 	fmt.Fprintf(n.out, "The cluster is ready, and %s is the current context. Next: orch deploy\n", n.name)
 	return nil
+}
+
+// nameCluster gives the cluster the name of --name, unless it has one. A cluster of 0.6.0 stores no name.
+func (n *creation) nameCluster(ctx context.Context) error {
+	if !n.cmd.Flags().Changed("name") {
+		return nil
+	}
+	req := &api.UpdateClusterRequest{Name: &n.name}
+	if err := cli.CheckCluster(ctx, n.daemon, req); api.CodeOf(err) == api.CodeConflict {
+		cli.PrintWarnings(n.cmd, []string{"only the context gets the name: after an upgrade, run `orch cluster update --name " + n.name + "`"})
+		return nil
+	}
+	info, err := cli.AskInfo(n.cmd, n.daemon)
+	if err == nil && info.ClusterName == "" {
+		_, err = cli.Call(n.cmd, n.daemon, api.CallUpdateCluster, req)
+	}
+	return err
 }
 
 func (n *creation) setsEncryption() bool { return n.cmd.Flags().Changed("encryption") }

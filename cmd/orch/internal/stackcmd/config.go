@@ -35,8 +35,9 @@ not a compose file, so orch deploy cannot read it.
 			}
 			return templates.PrintJSON(cmd.OutOrStdout(), struct {
 				*api.DeployRequest
-				Builds []compose.Build `json:"builds,omitempty"`
-			}{req, project.Builds})
+				Cluster string          `json:"cluster,omitempty"`
+				Builds  []compose.Build `json:"builds,omitempty"`
+			}{req, project.Cluster, project.Builds})
 		},
 	}
 	files.Define(cmd)

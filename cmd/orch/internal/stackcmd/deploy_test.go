@@ -131,7 +131,7 @@ func TestLapseIsRefusedBeforeTheBuild(t *testing.T) {
 	}
 
 	_, stderr, status = orch.Run(t, t.Context(), "deploy", "--plan", "shop")
-	if want := "warning: something else\n\nWithout --plan, the command would be refused: refused: the backups end\n"; status != 0 || stderr != want {
+	if want := "Cluster ours, through the node n1\nwarning: something else\n\nWithout --plan, the command would be refused: refused: the backups end\n"; status != 0 || stderr != want {
 		t.Errorf("the plan has the exit status %d:\n%s", status, stderr)
 	}
 	stdout, _, _ = orch.Run(t, t.Context(), "deploy", "--plan", "--format", "json", "shop")

@@ -24,6 +24,7 @@ import (
 func serveBuilt(t *testing.T) {
 	snap := new(api.Snapshot).With([]api.Change{{Cluster: &api.Cluster{ID: "ours"}}})
 	mux := rpc.NewMux()
+	clitest.ServeCluster(mux, "")
 	rpc.Serve(mux, api.CallServices, func(context.Context, *api.ServicesRequest) (*api.ServiceList, error) { return &api.ServiceList{}, nil })
 	rpc.Serve(mux, api.CallPlan, func(_ context.Context, req *api.PlanRequest) (*api.Plan, error) {
 		first, pin := len(snap.Services) == 0, change.Unbuilt

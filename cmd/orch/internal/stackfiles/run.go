@@ -28,6 +28,9 @@ func (s *Flags) LoadService(cmd *cobra.Command, stack, name string) (*api.Deploy
 	if err != nil {
 		return nil, nil, err
 	}
+	if err := checkCluster(cmd, s.Daemon, project.Cluster); err != nil {
+		return nil, nil, err
+	}
 	if stack, in.options.Enable, err = resolve(project, stack, name); err != nil {
 		return nil, nil, err
 	}

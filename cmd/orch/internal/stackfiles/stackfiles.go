@@ -33,8 +33,8 @@ const Help = `Without -c, orch finds files and names as docker compose does:
 type Flags struct {
 	files, envFiles, profiles []string
 
-	Deployed func() ([]api.Service, error) // see compose.Options
-	Remote   bool                          // see compose.Options
+	// Daemon is nil for a command that needs no cluster. Otherwise files that are meant for another cluster are refused.
+	Daemon *cli.Daemon
 }
 
 // Define adds the flags to a command.
@@ -51,7 +51,7 @@ func (s *Flags) DefineFiles(cmd *cobra.Command) {
 }
 
 // Load reads the compose files into a request, and prints their warnings. args may contain the
-// stack's name.
+// stack's name. With a daemon, Load names the cluster on standard error.
 func (s *Flags) Load(cmd *cobra.Command, args []string) (*api.DeployRequest, *compose.Project, error) {
 	if slices.Contains(args, "") { // as from a variable that is not set; the default name may be another stack's
 		return nil, nil, errors.New("the stack's name is empty: give a name, or leave the argument out for that of the compose file")
@@ -63,6 +63,13 @@ func (s *Flags) Load(cmd *cobra.Command, args []string) (*api.DeployRequest, *co
 	project, err := in.load(cmd, strings.Join(args, ""))
 	if err != nil {
 		return nil, nil, err
+	}
+	if s.Daemon != nil {
+		reached, err := reach(cmd, s.Daemon, project.Cluster)
+		if err != nil {
+			return nil, nil, err
+		}
+		reached.announce(cmd.ErrOrStderr())
 	}
 	cli.PrintWarnings(cmd, slices.Concat(in.warnings, project.Warnings))
 	return project.Request(), project, nil
@@ -81,10 +88,8 @@ func (s *Flags) read(cmd *cobra.Command) (*inputs, error) {
 		s.envFiles = composeEnvFiles(env)
 	}
 	complete := func(dir string) (err error) {
-		if env, unset, err = compose.ProjectEnvironment(env, dir, s.envFiles); err != nil {
-			return fmt.Errorf("read the variables of the compose file: %w", err)
-		}
-		return nil
+		unset, err = s.addVariables(env, dir)
+		return err
 	}
 	if len(s.envFiles) > 0 || len(s.files) == 0 { // this directory's .env may set COMPOSE_FILE
 		if err := complete("."); err != nil {
@@ -111,7 +116,25 @@ func (s *Flags) read(cmd *cobra.Command) (*inputs, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &inputs{sources, compose.Options{Env: env, EnvWarnings: unset, WorkingDir: dir, Deployed: s.Deployed, Remote: s.Remote}, slices.Concat(others, unset)}, nil
+	options := compose.Options{Env: env, EnvWarnings: unset, WorkingDir: dir}
+	if s.Daemon != nil {
+		options.Deployed = func() ([]api.Service, error) { return cli.DeployedServices(cmd, s.Daemon) }
+		options.Remote, _ = s.Daemon.Remote() // the first call repeats the error
+	}
+	return &inputs{sources, options, slices.Concat(others, unset)}, nil
+}
+
+// addVariables adds the variables of the env files, or else of a directory's .env, to env. Those of env take precedence.
+func (s *Flags) addVariables(env types.Mapping, dir string) (warnings []compose.Problem, _ error) {
+	vars, warnings, err := compose.ProjectVariables(env, dir, s.envFiles)
+	if err != nil {
+		return nil, fmt.Errorf("read the variables of the compose file: %w", err)
+	}
+	env.Merge(vars)
+	if s.Daemon == nil {
+		return warnings, nil
+	}
+	return warnings, checkChoice(s.Daemon, vars, cmp.Or(strings.Join(s.envFiles, " or "), filepath.Join(dir, ".env")))
 }
 
 // load converts the files. It prints the warnings only together with an error.

@@ -94,8 +94,7 @@ func (f *runFile) apply(cmd *cobra.Command, c *cli.Daemon, run *api.Run, service
 		}
 		return nil
 	}
-	f.files.Deployed = func() ([]api.Service, error) { return cli.DeployedServices(cmd, c) }
-	f.files.Remote, _ = c.Remote() // the first call repeats the error
+	f.files.Daemon = c
 	req, builds, err := f.files.LoadService(cmd, f.stack, service)
 	if err != nil {
 		return err

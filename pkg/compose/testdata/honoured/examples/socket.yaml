@@ -1,4 +1,4 @@
-x-orch: {docker_socket: cluster}
+x-orch: {docker_socket: cluster, cluster: production}
 services:
   panel:
     image: i

@@ -1,0 +1,27 @@
+package compose
+
+import "github.com/orch-dev/orch/pkg/api"
+
+const (
+	clusterKey       = "x-orch.cluster"
+	misplacedCluster = "write x-orch: {cluster: NAME} at the top of the file"
+	whichCluster     = "write the name or the ID that `orch cluster inspect` shows"
+)
+
+// checkCluster also refuses an empty value, as from an unset variable: the file would go to any cluster.
+func checkCluster(value string) finding {
+	if api.ValidateName("cluster", value) != nil {
+		return refuse("this is no name or ID of a cluster", whichCluster)
+	}
+	return finding{}
+}
+
+// cluster returns the last value of x-orch.cluster in the scanned files, also in included ones; "" if there is none.
+func (s *scan) cluster() string {
+	_, isWritten := s.places[clusterKey]
+	given, isText := s.read[clusterKey]
+	if isWritten && !isText {
+		s.failIfRefused(clusterKey, checkCluster(""))
+	}
+	return given.value
+}
