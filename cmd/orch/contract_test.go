@@ -87,7 +87,7 @@ var dutiful = map[string]struct {
 	"node promote":              {waits, "n1"},
 	"node demote":               {waits, "n1"},
 	"node drain":                {lapses | plans | waits | asks | asksRarely, "n1"},
-	"node rm":                   {asks, "n1"},
+	"node rm":                   {lapses | waits | asks, "n1"},
 	"cluster create":            {plans | waits | asks | asksAlways, "--package dist --network 192.0.2.0/24 root@new"},
 	"cluster update":            {waits, "--election-timeout 2s"},
 	"cluster rotate-gossip-key": {waits, ""},
@@ -224,7 +224,7 @@ func TestEveryWaitTimesOut(t *testing.T) {
 		for _, path := range []string{
 			api.CallWatchStack.Path, api.CallTasks.Path, api.CallClusterSettings.Path, api.CallAuthority.Path, api.CallLeave.Path, api.CallBackUpVolume.Path,
 			api.CallVerifyBackup.Path, api.CallAddAddress.Path, api.CallMoveAddress.Path, api.CallRetryCertificate.Path, api.CallAttach.Path,
-			api.CallUnmirror.Path, api.CallCertificateReplacement.Path,
+			api.CallUnmirror.Path, api.CallRemoveNode.Path, api.CallCertificateReplacement.Path,
 		} {
 			f.Answers.Store(path, cmdtest.Never{})
 		}

@@ -25,6 +25,30 @@ import (
 // lets the cluster forget the node, and forgetCluster removes everything of the cluster
 // from the node.
 func (n *node) Leave(ctx context.Context, req *api.LeaveRequest, tell func(*api.LeaveProgress) error) error {
+	return n.leave(ctx, req, tell, func() {})
+}
+
+// dismissLimit is how long a dismissed node tries to depart. The node is drained already, so it has little to wait for.
+const dismissLimit = time.Minute
+
+// Dismiss is Leave at the leader's request. It answers between the two steps, because the second one ends the node's
+// connections. The departure outlasts the call, so that a change of leader leaves no removed node with its identity.
+func (n *node) Dismiss(context.Context, *api.Empty) (*api.Empty, error) {
+	result := make(chan error, 2)
+	go func() {
+		ctx, cancel := context.WithTimeout(n.ctx, dismissLimit)
+		defer cancel()
+		err := n.leave(ctx, &api.LeaveRequest{}, func(*api.LeaveProgress) error { return nil }, func() { result <- nil })
+		if err != nil {
+			n.log.Error("cannot leave the cluster, as an admin has asked", "err", err)
+		}
+		result <- err
+	}()
+	return &api.Empty{}, <-result
+}
+
+// leave calls departed once the cluster has removed the node.
+func (n *node) leave(ctx context.Context, req *api.LeaveRequest, tell func(*api.LeaveProgress) error, departed func()) error {
 	n.changing.Lock()
 	defer n.changing.Unlock()
 	if err := n.yieldIfCopy(ctx); err != nil {
@@ -39,6 +63,7 @@ func (n *node) Leave(ctx context.Context, req *api.LeaveRequest, tell func(*api.
 		if err := leaving.Depart(ctx, req, tell); err != nil {
 			return err
 		}
+		departed()
 		m.addresses.HandOver(m.ctx, "is leaving the cluster")
 		if err := m.gossip.members.Leave(time.Second); err != nil {
 			n.log.Warn("cannot tell the other nodes that this one leaves", "err", err)

@@ -43,6 +43,7 @@ func (n *node) handle() {
 	rpc.Serve(n.mux, api.CallInit, n.Init)
 	rpc.Serve(n.mux, api.CallJoin, n.Join)
 	rpc.ServeStream(n.mux, api.CallLeave, n.Leave)
+	rpc.Serve(n.mux, api.CallDismiss, n.Dismiss)
 	rpc.Serve(n.mux, api.CallInfo, n.Info)
 	rpc.Serve(n.mux, api.CallRaft, onManager(n, (*manager).progress))
 	rpc.Serve(n.mux, api.CallUnlock, n.Unlock)

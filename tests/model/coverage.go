@@ -33,6 +33,7 @@ var withoutOperation = map[string]string{
 	api.CallClaimImage.Path:          needsEngine,
 	api.CallCopyImage.Path:           "only a leader of 0.6.0 calls it",
 	api.CallEndBreakIn.Path:          "drills run it",
+	api.CallDismiss.Path:             "the node then leaves as by CallLeave; TestRetire of tests/e2e runs it",
 }
 
 // drivenProcedures returns the procedures that the operations name.

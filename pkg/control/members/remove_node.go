@@ -7,6 +7,8 @@ import (
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/home"
+	"github.com/orch-dev/orch/pkg/rpc"
 )
 
 // RemoveNode removes a node from the cluster. Its tasks are replaced. Its certificate becomes
@@ -16,15 +18,32 @@ func (s *Server) RemoveNode(ctx context.Context, req *api.RemoveNodeRequest) (*a
 	if err != nil {
 		return nil, err
 	}
-	if node.State != api.NodeDown && !req.Force {
+	switch {
+	case req.DryRun:
+		return &api.Empty{}, home.CheckEvacuation(s.Replica.Snapshot(), node)
+	case req.Leave:
+		return &api.Empty{}, s.dismiss(ctx, node)
+	case node.State != api.NodeDown && !req.Force:
 		return nil, api.Errorf(api.CodeConflict,
-			"node %s is up: run `orch leave` on it, or add --force to remove it anyway (its containers then run until `orch leave --force` there)", node.Hostname)
+			"node %s is up: run `orch node rm --drain %[1]s`, which moves its tasks and volumes first, or add --force to remove it anyway (its containers then run until `orch leave --force` there)", node.Hostname)
 	}
 	if err := s.remove(ctx, node, req.Volumes); err != nil {
 		return nil, err
 	}
 	s.Log.Info("node removed", "node", node.Hostname, "id", node.ID)
 	return &api.Empty{}, nil
+}
+
+// dismiss asks a drained worker to leave. The node then calls Depart, with all its checks.
+func (s *Server) dismiss(ctx context.Context, node *api.Node) error {
+	if node.Role != api.RoleWorker || node.Availability != api.AvailabilityDrain {
+		return api.Errorf(api.CodeConflict, "node %s is not a drained worker: run `orch node rm --drain %[1]s` again", node.Hostname)
+	}
+	_, err := rpc.Do(ctx, s.Peers.Node(node), api.CallDismiss, &api.Empty{})
+	if err != nil && s.Replica.Snapshot().Nodes[node.ID] != nil { // a removed node's answer may be lost
+		return api.Errorf(api.CodeConflict, "node %s has not left: %v", node.Hostname, err)
+	}
+	return nil
 }
 
 // Depart lets a node leave. With Prepare the node is only drained. For a node that was

@@ -19,7 +19,8 @@ import (
 // VolumeLeader is a daemon that answers the commands about volumes. A node's ID is "id-" and its hostname.
 type VolumeLeader struct {
 	Volumes []api.VolumeEntry
-	Refuse  string // a volume whose transfer is refused
+	Role    api.Role // of all nodes
+	Refuse  string   // a volume whose transfer is refused
 	// Watch answers the calls that watch a transfer, counted from 1. Without it, the transfer is done at once.
 	Watch func(ctx context.Context, n int, t api.Transfer, send func(*api.Transfer) error) error
 
@@ -75,7 +76,7 @@ func (l *VolumeLeader) nodes(_ context.Context, req *api.NodesRequest) (*api.Nod
 	list := &api.NodeList{}
 	for _, name := range []string{"n1", "n2", "n3"} {
 		if len(req.Nodes) == 0 || slices.Contains(req.Nodes, name) {
-			node := api.Node{ID: api.NodeID("id-" + name), Hostname: name, State: api.NodeReady, Availability: l.availability[name]}
+			node := api.Node{ID: api.NodeID("id-" + name), Hostname: name, Role: l.Role, State: api.NodeReady, Availability: l.availability[name]}
 			list.Nodes = append(list.Nodes, api.NodeEntry{Node: node})
 		}
 	}

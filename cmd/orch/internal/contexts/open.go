@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"net/netip"
 	"os"
 	"reflect"
 	"time"
@@ -126,6 +127,18 @@ func (o *Opened) Avoid(nodes []api.CompromisedNode) error {
 		_ = o.update(func(r *Access) { r.SSH = next.SSH }) // a read-only context must not delay the lock-out
 	}
 	return o.reconnect(&next)
+}
+
+// ForgetSSH removes a node's machine from the stored context's ssh destinations. It fails for the last one.
+func (o *Opened) ForgetSSH(addr netip.Addr) error {
+	destination, isUsed := o.Access.SSH[addr.String()]
+	switch {
+	case !isUsed:
+		return nil
+	case len(o.Access.SSH) == 1:
+		return fmt.Errorf("the context %s connects only through %s: name the remaining machines with `orch context update %[1]s --ssh DESTINATION...`", o.Name, destination)
+	}
+	return o.update(func(r *Access) { delete(r.SSH, addr.String()) })
 }
 
 // reconnect replaces the client by one with this access. The new client also knows the managers that the old one has learned.

@@ -39,7 +39,12 @@ func newUpdateCommand(c *cli.Daemon) *cobra.Command {
 				d := drain{detach: true}
 				return d.run(cmd, c, *req, args)
 			}
-			return updateNode(cmd, c, req)
+			warnings := demotionWarnings(cmd, c, args, req.Role)
+			if err := updateNode(cmd, c, req); err != nil {
+				return err
+			}
+			cli.PrintWarnings(cmd, warnings)
+			return nil
 		},
 	}
 	cmd.Flags().StringVar((*string)(&req.Role), "role", "", "worker or manager (orch node promote and demote also wait for it)")
@@ -69,7 +74,7 @@ func newActivateCommand(c *cli.Daemon) *cobra.Command {
 
 func newRemoveCommand(c *cli.Daemon) *cobra.Command {
 	req := api.RemoveNodeRequest{}
-	cmd := cli.NewEachCommand("rm NODE...", "Remove one or more lost nodes from the cluster", "names or IDs of nodes", func(cmd *cobra.Command, node string) (string, error) {
+	cmd := cli.NewEachCommand("rm NODE...", "Remove lost nodes from the cluster, or retire a running one", "names or IDs of nodes", func(cmd *cobra.Command, node string) (string, error) {
 		names, err := cli.WithSelf(cmd, c, []string{node})
 		if err != nil {
 			return "", err
@@ -78,11 +83,16 @@ func newRemoveCommand(c *cli.Daemon) *cobra.Command {
 		_, err = cli.Call(cmd, c, api.CallRemoveNode, &req)
 		return node, err
 	})
-	cmd.Long = `Remove one or more lost nodes from the cluster. Their certificates are revoked. To remove a
-running node, run orch leave on it. If a removed machine returns, run orch leave --force there.
+	cmd.Long = `Remove one or more lost nodes from the cluster. Their certificates are revoked. If a removed
+machine returns, run orch leave --force there.
 
 The command is refused if volumes of services exist only on the node: --abandon-volumes or
 --await-volumes says what happens to their tasks.
+
+To retire a running node, give --drain. Its volumes and tasks move, as with orch node drain
+--move-volumes, and it leaves, as with orch leave. For a manager, a worker is promoted first, unless
+the number of managers is even. The command changes nothing if no worker can be promoted, or if data
+in a directory or an anonymous volume would stay behind. If it is interrupted, run it again.
 
 After a break-in, give --compromised. It locks the node out, and then replaces the join tokens, the
 gossip key and the certificates of host names. For a present or former manager it also replaces the
@@ -91,10 +101,11 @@ It ends with a list of what only you can replace.
 
 --compromised also takes a node that is up or removed already, and abandons no volume. Name all
 compromised nodes in one command. If the command is interrupted, run it again.`
-	cmd.Example = "  orch node rm n3\n  orch node rm --compromised n2"
+	cmd.Example = "  orch node rm n3\n  orch node rm --drain n3\n  orch node rm --compromised n2"
 	cmd.Flags().BoolVarP(&req.Force, "force", "f", false, "also remove nodes that are up")
 	volumecmd.DefineFate(cmd, &req.Volumes)
 	cli.AskFirst(cmd, "Remove {} from the cluster for good?")
 	defineCompromised(cmd, c)
-	return cmd
+	defineRetire(cmd, c)
+	return cli.WithAccept(cli.WithTimeout(cmd))
 }

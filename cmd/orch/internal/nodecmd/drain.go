@@ -61,6 +61,7 @@ The command waits for the moves also with --detach.`,
 type drain struct {
 	plan                cli.Plan
 	detach, moveVolumes bool
+	isFinal             bool // the node leaves afterwards, and the user has agreed to that
 
 	warned []string // printed already
 }
@@ -89,7 +90,7 @@ func (d *drain) run(cmd *cobra.Command, c *cli.Daemon, change api.UpdateNodeRequ
 	}
 	suggest(plan)
 	d.warn(cmd, plan.OtherWarnings())
-	if leavesData(plan) {
+	if !d.isFinal && leavesData(plan) {
 		if err := cli.Ask(cmd, "Drain "+strings.Join(nodes, ", ")+" anyway?"); err != nil {
 			return err
 		}
@@ -114,6 +115,9 @@ func (d *drain) run(cmd *cobra.Command, c *cli.Daemon, change api.UpdateNodeRequ
 	failed = append(failed, awaitAddresses(cmd, c))
 	if down := downUntil(plan); down != "" {
 		fmt.Fprintln(cmd.OutOrStdout(), down)
+	}
+	if d.isFinal {
+		return errors.Join(failed...)
 	}
 	if left := riskcmd.Glance(cmd.Context(), c, ""); slices.ContainsFunc(left.Nodes, func(n api.NodeRisk) bool { return !n.MayGo }) {
 		riskcmd.PrintSummary(cmd.OutOrStdout(), left)

@@ -7,12 +7,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
+	"github.com/orch-dev/orch/cmd/orch/internal/lists"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// newChangeCommand returns a command that applies a change to each node, and then follows
-// its progress.
-func newChangeCommand(c *cli.Daemon, use, short, long string, change api.UpdateNodeRequest, progress func(cmd *cobra.Command, node string) (line string, done bool, err error)) *cobra.Command {
+// newRoleCommand returns a command that gives each node a role.
+func newRoleCommand(c *cli.Daemon, use, short, long string, role api.Role) *cobra.Command {
 	var detach bool
 	cmd := &cobra.Command{
 		Use: use + " NODE...", Short: short, Long: long,
@@ -22,18 +22,13 @@ func newChangeCommand(c *cli.Daemon, use, short, long string, change api.UpdateN
 			if err != nil {
 				return err
 			}
+			warnings := demotionWarnings(cmd, c, args, role)
 			for _, node := range args {
-				change.Node = node
-				if err := updateNode(cmd, c, &change); err != nil {
-					return err
-				}
-				if detach {
-					continue
-				}
-				if err := cli.Follow(cmd, func() (string, bool, error) { return progress(cmd, node) }); err != nil {
+				if err := setRole(cmd, c, node, role, detach); err != nil {
 					return err
 				}
 			}
+			cli.PrintWarnings(cmd, warnings)
 			return nil
 		},
 	}
@@ -42,39 +37,81 @@ func newChangeCommand(c *cli.Daemon, use, short, long string, change api.UpdateN
 }
 
 func newPromoteCommand(c *cli.Daemon) *cobra.Command {
-	return newChangeCommand(c, "promote", "Promote one or more nodes to manager",
+	return newRoleCommand(c, "promote", "Promote one or more nodes to manager",
 		"Promote one or more nodes to manager. A node first copies the cluster's state, and then gets a\nvote. Its tasks keep running.",
-		api.UpdateNodeRequest{Role: api.RoleManager}, func(cmd *cobra.Command, node string) (string, bool, error) {
-			found, err := cli.Nodes(cmd, c, node)
-			if err != nil {
-				return "", false, err
-			}
-			if found[0].Role != api.RoleManager {
-				return "", false, roleUndone(&found[0].Node, "promote")
-			}
-			if found[0].Voter {
-				return found[0].Hostname + " is a manager", true, nil
-			}
-			return found[0].Hostname + " copies the cluster's state", false, nil
-		})
+		api.RoleManager)
 }
 
 func newDemoteCommand(c *cli.Daemon) *cobra.Command {
-	return newChangeCommand(c, "demote", "Demote one or more nodes from manager",
+	return newRoleCommand(c, "demote", "Demote one or more nodes from manager",
 		"Demote one or more nodes from manager to worker. A leader transfers leadership first. Tasks keep\nrunning. The command is refused if the remaining managers would have no quorum.",
-		api.UpdateNodeRequest{Role: api.RoleWorker}, func(cmd *cobra.Command, node string) (string, bool, error) {
-			found, err := cli.Nodes(cmd, c, node)
-			if api.CodeOf(err) == api.CodeDenied {
-				return demotedItself(cmd, c, node, err)
-			}
-			if err != nil {
-				return "", false, err
-			}
-			if found[0].Role != api.RoleWorker {
-				return "", false, roleUndone(&found[0].Node, "demote")
-			}
-			return found[0].Hostname + " is a worker", !found[0].Voter, nil
-		})
+		api.RoleWorker)
+}
+
+// setRole gives a node a role, and waits until the node has it.
+func setRole(cmd *cobra.Command, c *cli.Daemon, node string, role api.Role, detach bool) error {
+	if err := updateNode(cmd, c, &api.UpdateNodeRequest{Node: node, Role: role}); err != nil || detach {
+		return err
+	}
+	progress := promotion
+	if role == api.RoleWorker {
+		progress = demotion
+	}
+	return cli.Follow(cmd, func() (string, bool, error) { return progress(cmd, c, node) })
+}
+
+func promotion(cmd *cobra.Command, c *cli.Daemon, node string) (line string, done bool, _ error) {
+	found, err := cli.Nodes(cmd, c, node)
+	if err != nil {
+		return "", false, err
+	}
+	if found[0].Role != api.RoleManager {
+		return "", false, roleUndone(&found[0].Node, "promote")
+	}
+	if found[0].Voter {
+		return found[0].Hostname + " is a manager", true, nil
+	}
+	return found[0].Hostname + " copies the cluster's state", false, nil
+}
+
+func demotion(cmd *cobra.Command, c *cli.Daemon, node string) (line string, done bool, _ error) {
+	found, err := cli.Nodes(cmd, c, node)
+	if api.CodeOf(err) == api.CodeDenied {
+		return demotedItself(cmd, c, node, err)
+	}
+	if err != nil {
+		return "", false, err
+	}
+	if found[0].Role != api.RoleWorker {
+		return "", false, roleUndone(&found[0].Node, "demote")
+	}
+	return found[0].Hostname + " is a worker", !found[0].Voter, nil
+}
+
+// demotionWarnings warns if giving some nodes a role leaves two managers. It must run before the change, because a daemon
+// that has demoted itself lists no nodes. The change itself reports any error.
+func demotionWarnings(cmd *cobra.Command, c *cli.Daemon, nodes []string, role api.Role) []string {
+	if role != api.RoleWorker {
+		return nil
+	}
+	named, _ := cli.Nodes(cmd, c, nodes...)
+	if len(managerIDs(named)) == 0 {
+		return nil
+	}
+	all, _ := cli.Nodes(cmd, c)
+	if left := lists.Without(managerIDs(all), managerIDs(named)); len(left) != 2 {
+		return nil
+	}
+	return []string{"two managers are left, so the cluster has no leader if either fails: run `orch node promote` for a third"}
+}
+
+func managerIDs(nodes []api.NodeEntry) (ids []api.NodeID) {
+	for _, n := range nodes {
+		if n.Role == api.RoleManager {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
 }
 
 // roleUndone is the error of a command whose node has its earlier role again.
