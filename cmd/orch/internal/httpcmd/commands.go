@@ -45,7 +45,10 @@ func PrintAuthority(out io.Writer, status *api.AuthorityStatus) error {
 func DescribeRoutes(spec *api.ServiceSpec) []string {
 	var routes []string
 	for _, r := range spec.HTTP {
-		to := fmt.Sprintf("to port %d", r.Port)
+		to := "to the image's port"
+		if r.Port != 0 {
+			to = fmt.Sprintf("to port %d", r.Port)
+		}
 		if r.Closed() != "" {
 			to = "is closed"
 		} else {
