@@ -85,7 +85,7 @@ func (g Group) NewerThan(o Group) bool {
 type Survey struct {
 	Epoch uint64 `json:"epoch"`
 	// Last is the newest entry of the log, which is kept. Entries after Committed may or may not
-	// have been acknowledged to clients.
+	// have been acknowledged to clients. Committed is 0 if the manager has seen no leader since its start.
 	Last      Index             `json:"last"`
 	Committed Index             `json:"committed"`
 	Written   time.Time         `json:"written,omitzero"`    // time of Last, if the log has it

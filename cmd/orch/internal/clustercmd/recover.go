@@ -70,7 +70,7 @@ func printSurvey(out io.Writer, s *api.Survey) {
 		written = ", written " + s.Written.Local().Format(time.DateTime)
 	}
 	fmt.Fprintf(out, "Kept: this manager's whole log, up to entry %d%s.\n", s.Last, written)
-	if n := s.Last - s.Committed; n > 0 {
+	if n := s.Last - s.Committed; n > 0 && s.Committed > 0 { // a restart forgets what was committed
 		fmt.Fprintf(out, "      The last %d entries may never have been committed; the recovery commits them.\n", n)
 	}
 	fmt.Fprintln(out, "Lost: later changes that only the other managers have, if any.")
