@@ -79,6 +79,8 @@ func newCommands(c *cli.Daemon, addCompletions func(*cobra.Command, *cli.Daemon)
 	}
 	add("services", "Stacks and services",
 		stackcmd.NewDeployCommand(c),
+		stackcmd.NewProjectTasksCommand(c),
+		stackcmd.NewProjectLogsCommand(c),
 		stackcmd.NewCommand(c),
 		servicecmd.NewCommand(c),
 		servicecmd.NewRestartCommand(c),

@@ -11,14 +11,14 @@ import (
 // An unknown command or flag names the one that is meant. Docker's names lead to orch's.
 func TestUnknown(t *testing.T) {
 	for typed, want := range map[string]string{
-		"ps":                          "`orch stack ps STACK`",
-		"ps -a":                       "`orch stack ps STACK`",
+		"rollback":                    "`orch stack rollback STACK`",
+		"rollback --to 3":             "`orch stack rollback STACK`",
 		"down --volumes":              "`orch stack rm STACK`",
 		"swarm init":                  "`orch init`",
 		"swarm init --advertise-addr": "`orch init`",
 		"swarm lock":                  "`orch leave`",
 		"compose up -d":               "use `orch deploy`",
-		"compose logs -f":             "`orch stack logs STACK`",
+		"compose logs -f":             "`orch logs`",
 		"network create --subnet x n": "--subnet is refused: addresses come from",
 		"volume prune":                "`orch volume rm`",
 		"deplo -c x.yaml":             "did you mean `orch deploy`?",

@@ -1,6 +1,10 @@
 package compose
 
-import "github.com/orch-dev/orch/pkg/api"
+import (
+	"slices"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
 
 const (
 	clusterKey       = "x-orch.cluster"
@@ -24,4 +28,20 @@ func (s *scan) cluster() string {
 		s.failIfRefused(clusterKey, checkCluster(""))
 	}
 	return given.value
+}
+
+// Identify returns the Stack and the Cluster that Load would return for a command line without a stack. It needs
+// neither the files of secrets nor the services' variables.
+func Identify(sources []Source, opts Options) (stack, cluster string, _ error) {
+	stack = usualName(sources, opts)
+	files, err := scanFiles(stack, sources, opts)
+	if err != nil {
+		return "", "", err
+	}
+	cluster = files.cluster()
+	problems := slices.DeleteFunc(files.problems, func(p Problem) bool { return !slices.Contains([]string{"", "name", clusterKey}, p.Path) })
+	if len(problems) > 0 {
+		return "", "", files.refusal(problems)
+	}
+	return stack, cluster, nil
 }

@@ -86,9 +86,9 @@ var electionRows = []electionRow{
 
 // exemptFromElections has the commands without a row, by the reason. A name with a final space covers a whole group.
 var exemptFromElections = map[string][]string{
-	"TestFollow has it": {"service logs", "stack logs", "events", "exec", "port-forward", "ui"},
+	"TestFollow has it": {"logs", "service logs", "stack logs", "events", "exec", "port-forward", "ui"},
 	"it changes nothing; its calls are repeated like all reads": {
-		"stack ls", "stack ps", "stack services", "stack history", "stack diff", "service ls", "service inspect", "service ps", "job ls", "job history",
+		"ps", "stack ls", "stack ps", "stack services", "stack history", "stack diff", "service ls", "service inspect", "service ps", "job ls", "job history",
 		"job logs", "http ls", "address ls", "network ls", "network inspect", "volume ls", "volume inspect", "volume backups", "volume store ls",
 		"volume store key", "secret ls", "secret inspect", "config ls", "config inspect", "info", "node ls", "node inspect", "node ps",
 		"cluster inspect", "user ls", "top", "why", "inspect", "notify ls", "doctor", "risks", "net ",

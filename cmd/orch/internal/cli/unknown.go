@@ -28,16 +28,14 @@ var DockerCommands = map[string]string{
 	"swarm":            "orch has its commands without that word: `orch init`, `orch join`, `orch leave`",
 	"compose up":       "use `orch deploy`",
 	"compose down":     "use `orch stack rm STACK`",
-	"compose":          "use `orch deploy`, `orch exec`, `orch run`, `orch stack ps STACK`, `orch stack logs STACK` or `orch stack config`",
+	"compose":          "use `orch deploy`, `orch exec`, `orch run`, `orch ps`, `orch logs` or `orch stack config`",
 	"system info":      "use `orch info`",
 	"system events":    "use `orch events`",
 	"system":           "use `orch info`, `orch events` or `orch doctor`",
 
-	"ps":     "use `orch stack ps STACK`, `orch service ps SERVICE`, or `orch node ps` for the tasks of this node",
 	"ls":     "use `orch stack ls` or `orch service ls`",
 	"down":   "use `orch stack rm STACK`",
 	"rm":     "use `orch stack rm STACK` or `orch service rm SERVICE`",
-	"logs":   "use `orch service logs SERVICE` or `orch stack logs STACK`",
 	"scale":  "use `orch service scale SERVICE=REPLICAS`",
 	"update": "use `orch service update SERVICE`",
 	"stop":   "use `orch service scale SERVICE=0`",
@@ -51,6 +49,8 @@ var DockerCommands = map[string]string{
 	"attach": "use `orch service logs -f SERVICE`, or `orch exec -it SERVICE sh`",
 	"stats":  "use `orch top`",
 	"config": "use `orch stack config`",
+
+	"rollback": "use `orch stack rollback STACK` to undo the last deploy, or `orch service rollback SERVICE`; `orch stack history STACK` lists the releases",
 
 	"service restart": "use `orch restart SERVICE`",
 

@@ -7,4 +7,4 @@ import (
 )
 
 // orch has the commands that these tests run.
-var orch = cmdtest.With(NewCommand, NewDeployCommand, servicecmd.NewCommand, taskcmd.NewRunCommand)
+var orch = cmdtest.With(NewCommand, NewDeployCommand, NewProjectLogsCommand, NewProjectTasksCommand, servicecmd.NewCommand, taskcmd.NewRunCommand)

@@ -75,6 +75,28 @@ func (s *Flags) Load(cmd *cobra.Command, args []string) (*api.DeployRequest, *co
 	return project.Request(), project, nil
 }
 
+// DefineForStack adds the flags that Stack reads. Its commands have another -f.
+func (s *Flags) DefineForStack(cmd *cobra.Command) {
+	cmd.Flags().StringArrayVarP(&s.files, "compose-file", "c", nil, "compose `file` that names the stack; later files override earlier ones")
+	cmd.Flags().StringArrayVar(&s.envFiles, "env-file", nil, "`file` of variables, instead of .env")
+}
+
+// Stack returns the name of the stack that a deploy without arguments would change.
+func (s *Flags) Stack(cmd *cobra.Command) (string, error) {
+	in, err := s.read(cmd)
+	if err != nil {
+		return "", err
+	}
+	stack, cluster, err := compose.Identify(in.sources, in.options)
+	if err != nil {
+		return "", err
+	}
+	return stack, checkCluster(cmd, s.Daemon, cluster)
+}
+
+// ErrNoFile matches the error of a command that finds no compose file.
+var ErrNoFile = errors.New("name a compose file with -c")
+
 // inputs are the compose files and variables of a command.
 type inputs struct {
 	sources  []compose.Source
@@ -168,7 +190,7 @@ func (s *Flags) names(env map[string]string) ([]string, []compose.Problem, error
 	}
 	files, warnings := compose.DefaultFiles(".")
 	if len(files) == 0 {
-		return nil, nil, fmt.Errorf("there is no %s in this directory or above: name a compose file with -c", strings.Join(compose.DefaultNames(), ", "))
+		return nil, nil, fmt.Errorf("there is no %s in this directory or above: %w", strings.Join(compose.DefaultNames(), ", "), ErrNoFile)
 	}
 	return files, warnings, nil
 }

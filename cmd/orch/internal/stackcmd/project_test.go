@@ -1,0 +1,67 @@
+package stackcmd
+
+import (
+	"context"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/orch-dev/orch/cmd/orch/internal/clitest"
+	"github.com/orch-dev/orch/cmd/orch/internal/cmdtest"
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/rpc"
+)
+
+// undeployable lacks a variable and a file, which only a deploy needs.
+const undeployable = "{name: blog, services: {web: {image: '${TAG:?}', env_file: missing.env}}}"
+
+func inProject(t *testing.T) {
+	t.Chdir(t.TempDir())
+	if err := os.WriteFile("compose.yaml", []byte(undeployable), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestLogsOfTheProject(t *testing.T) {
+	var asked api.StackLogsRequest
+	host := serveLogs(t, &asked)
+	inProject(t)
+	out, err := orch.Output("--host", host, "logs", "--tail", "5", "web", "db")
+	if err != nil || !strings.Contains(out, "ready") {
+		t.Fatalf("%v:\n%s", err, out)
+	}
+	if asked.Stack != "blog" || asked.Options.Tail != 5 || !slices.Equal(asked.Services, []string{"web", "db"}) {
+		t.Errorf("asked for %+v", asked)
+	}
+}
+
+func TestTasksOfTheProject(t *testing.T) {
+	mux := rpc.NewMux()
+	rpc.Serve(mux, api.CallTasks, func(_ context.Context, req *api.TasksRequest) (*api.TaskList, error) {
+		asked := api.TaskID(req.Stack + "/" + req.Service)
+		return &api.TaskList{Tasks: []api.TaskEntry{{Task: api.Task{ID: asked, Desired: api.DesiredRun}}, {Task: api.Task{ID: "old", Desired: api.DesiredStop}}}}, nil
+	})
+	host := "unix://" + clitest.ServeLocal(t, mux)
+	inProject(t)
+	for args, want := range map[string]string{"": "blog/\n", "-a": "blog/\nold\n", "web blog_db": "blog/blog_web\nblog/blog_db\n"} {
+		if out, err := orch.Output(strings.Fields("--host " + host + " ps -q --no-trunc " + args)...); out != want || err != nil {
+			t.Errorf("%q: %q, %v; want %q", args, out, err, want)
+		}
+	}
+}
+
+func TestProjectCommandsNeedTheirProject(t *testing.T) {
+	f := cmdtest.NewFakeCluster(t)
+	f.Write(t, "compose.yaml", "{x-orch: {cluster: other}, services: {web: {image: i}}}")
+	for _, command := range []string{"ps", "logs"} {
+		t.Chdir(f.Dir)
+		if _, err := orch.Output(command); err == nil || !strings.Contains(err.Error(), "is for the cluster other") {
+			t.Errorf("%s on another cluster: %v", command, err)
+		}
+		t.Chdir(t.TempDir())
+		if _, err := orch.Output(command); err == nil || !strings.Contains(err.Error(), "`orch stack "+command+" STACK`") {
+			t.Errorf("%s without a compose file: %v", command, err)
+		}
+	}
+}
