@@ -5,7 +5,7 @@ LONG_TEST = ORCH_TIER=long $(GO) test -vet=off
 
 .PHONY: test-nightly test-release list-parts test-model-faults test-raft test-faults test-data test-disk test-elections
 .PHONY: test-long test-race fuzz test-mirror-faults test-mirror-mistakes test-mirror-cluster test-mirror-cases
-.PHONY: test-absences test-guides test-apps test-tools test-windows test-engines test-restics test-uutils test-kernels test-kernel
+.PHONY: test-absences test-guides test-install test-apps test-tools test-windows test-engines test-restics test-uutils test-kernels test-kernel
 .PHONY: test-mirror-gate test-hosts test-story test-small test-arm test-files
 
 ##@ Long tests, as two suites
@@ -91,6 +91,9 @@ test-absences: deps ## WordPress, MariaDB, PostgreSQL and Redis through seven ki
 
 test-guides: deps ## the example of each guide, or of those that match GUIDES, on a new cluster of three machines (root)
 	ORCH_GUIDES=1 $(LONG_TEST) ./tests/docs -run '^TestGuides$$/$(GUIDES)' -count=1 -timeout 1h -v $(TEST_FLAGS)
+
+test-install: deps ## orch from `go install`, outside a clone: it builds its packages from its own module (root)
+	ORCH_INSTALL=1 $(LONG_TEST) ./cmd/orch/internal/packages -run '^TestGoInstall$$' -count=1 -timeout 1h -v $(TEST_FLAGS)
 
 ##@ Other programs, kernels and machines
 

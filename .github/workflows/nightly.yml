@@ -36,7 +36,7 @@ jobs:
           model-faults-1, model-faults-2, model-faults-3,
           raft, data, disk, faults-1, faults-2, faults-3, faults-4, elections,
           lossless, kept, crashes, singletons, level, follow,
-          mirror-faults-1, mirror-faults-2, mirror-cluster-1, mirror-cluster-2, mirror-cases, mirror-mistakes, absences, guides]
+          mirror-faults-1, mirror-faults-2, mirror-cluster-1, mirror-cluster-2, mirror-cases, mirror-mistakes, absences, guides, install]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:

@@ -2,13 +2,12 @@ package main
 
 import (
 	"fmt"
-	"regexp"
 	"runtime/debug"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
+	"github.com/orch-dev/orch/cmd/orch/internal/packages"
 )
 
 // release is the version number of orch. The packages take it from `orch version`. It has three numbers, because Go
@@ -32,20 +31,14 @@ func init() {
 
 // versionOf returns the release alone if neither commit nor info names the source.
 func versionOf(commit string, info *debug.BuildInfo) string {
-	if commit == "" && info != nil && info.Main.Version != "(devel)" {
-		// The module's version is a tag, or ends with "-COMMIT". Changed files add "+dirty".
-		commit = strings.ReplaceAll(info.Main.Version, "+", ".")
-		if m := pseudoVersion.FindStringSubmatch(commit); m != nil {
-			commit = m[1]
-		}
+	if commit == "" && info != nil {
+		commit = packages.CommitOf(info.Main.Version)
 	}
 	if commit == "" {
 		return release
 	}
 	return release + "+" + commit
 }
-
-var pseudoVersion = regexp.MustCompile(`\d{14}-([0-9a-f]{12}.*)`)
 
 func newVersionCommand() *cobra.Command {
 	return &cobra.Command{

@@ -228,7 +228,7 @@ var rules = map[string]rule{
 
 	// The command line talks to a daemon, and knows nothing of what runs in one.
 	"cmd/orch": {
-		ours: append(commandLine("addresscmd", "cacmd", "cli", "clustercmd", "contextcmd", "contexts", "doctorcmd", "eventscmd", "filter", "httpcmd", "imagecmd", "inspectcmd", "jobcmd", "labcmd", "migrate", "netcmd", "networkcmd", "nodecmd", "notifycmd", "riskcmd", "secretcmd", "servicecmd", "stackcmd", "taskcmd", "terminal", "top", "uicmd", "usercmd", "volumecmd", "whycmd"),
+		ours: append(commandLine("addresscmd", "cacmd", "cli", "clustercmd", "contextcmd", "contexts", "doctorcmd", "eventscmd", "filter", "httpcmd", "imagecmd", "inspectcmd", "jobcmd", "labcmd", "migrate", "netcmd", "networkcmd", "nodecmd", "notifycmd", "packages", "riskcmd", "secretcmd", "servicecmd", "stackcmd", "taskcmd", "terminal", "top", "uicmd", "usercmd", "volumecmd", "whycmd"),
 			"pkg/api", "pkg/docker", "pkg/node", "pkg/overview", "pkg/rpc"),
 		outside: []string{"github.com/spf13"},
 	},

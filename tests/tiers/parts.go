@@ -54,6 +54,7 @@ func nightly(draw int, s share) []part {
 			{"mirror-mistakes", "test-mirror-mistakes"},
 			{"absences", "test-absences"},
 			{"guides", "test-guides"},
+			{"install", "test-install"},
 			{"race-1", "test-race SHARD=1/2"},
 			{"race-2", "test-race SHARD=2/2"},
 			{"model-faults-1", "test-model-faults PATCHES=^[a-d]"},

@@ -28,58 +28,81 @@ var (
 	manualFiles = regexp.MustCompile(`\{src: ([^,]+), dst: /usr/share/doc/orch/`)
 )
 
-// clone is a copy of orch's source. It builds packages with Go alone, on any system and for any architecture.
-type clone struct {
+// tree is a copy of orch's source: a clone, or a module in Go's cache. It builds packages with Go alone, on any system
+// and for any architecture.
+type tree struct {
 	dir     string
-	commit  string // empty without git
+	commit  string // as in the program's version; empty without git
 	version string // of the packages, as in packaging/dist.sh
 }
 
-// openClone offers the packages of the clone that contains the working directory. Each is built when it is needed.
-func openClone(ctx context.Context, progress io.Writer) (*Source, error) {
-	dir, release := findClone()
-	if dir == "" {
-		return nil, errors.New("this orch is no release, so it downloads no packages: run the command in a clone of orch's repository, with Go installed, or name packages with --package")
-	}
+// dateLayout formats the date in the version of a package.
+const dateLayout = "20060102150405"
+
+// openSourceCode offers the packages of the clone that contains the working directory, or else of this program's module.
+func openSourceCode(ctx context.Context, progress io.Writer) (*Source, error) {
 	if _, err := exec.LookPath("go"); err != nil {
-		return nil, fmt.Errorf("this orch is no release, so it builds its packages in %s: install Go (https://go.dev/dl/), or name packages with --package", dir)
+		return nil, errors.New("this orch is no release, so it builds its packages: install Go (https://go.dev/dl/), or name packages with --package")
 	}
-	c := &clone{dir: dir, version: release + "+" + time.Now().UTC().Format("20060102150405")}
-	commit, errCommit := c.run(ctx, nil, "git", "describe", "--always", "--abbrev=12", "--exclude=*", "--dirty=.dirty")
-	date, errDate := c.run(ctx, []string{"TZ=UTC"}, "git", "log", "-1", "--no-show-signature", "--format=%cd", "--date=format-local:%Y%m%d%H%M%S")
-	if errCommit == nil && errDate == nil {
-		c.commit, c.version = commit, release+"+"+date+"."+commit
+	if c := findClone(ctx); c != nil {
+		return c.offer("the source code in "+c.dir, progress)
 	}
+	module := ownModule()
+	c, err := downloadModule(ctx, module)
+	if err != nil {
+		return nil, fmt.Errorf("this orch is no release, so it builds its packages: %w\nRun the command in a clone of orch's repository, or name packages with --package", err)
+	}
+	return c.offer("the module "+module.Path+"@"+module.Version, progress)
+}
+
+// offer returns the tree's packages. Each is built when it is needed.
+func (c *tree) offer(location string, progress io.Writer) (*Source, error) {
 	var names []string
 	for _, ending := range []string{"amd64.deb", "amd64.rpm", "amd64.tar.gz", "arm64.deb", "arm64.rpm", "arm64.tar.gz"} {
 		names = append(names, "orch_"+c.version+"_"+ending)
 	}
-	s := &Source{location: "the source code in " + dir, read: func(ctx context.Context, name string) ([]byte, error) {
+	s := &Source{location: location, read: func(ctx context.Context, name string) ([]byte, error) {
 		fmt.Fprintf(progress, "Building %s. The first time takes some minutes.\n", name)
 		f, _ := describe(name)
 		content, err := c.build(ctx, f)
 		if err != nil {
-			return nil, fmt.Errorf("build %s in %s: %w", name, dir, err)
+			return nil, fmt.Errorf("build %s in %s: %w\nFix that, or name packages with --package", name, c.dir, err)
 		}
 		return content, nil
 	}}
 	return s, s.list(names)
 }
 
-// findClone returns the root of the clone and its version number, or empty strings.
-func findClone() (dir, release string) {
-	dir, _ = os.Getwd()
-	for below := ""; dir != below; below, dir = dir, filepath.Dir(dir) {
-		text, _ := os.ReadFile(filepath.Join(dir, "cmd", "orch", "version.go"))
-		if m := releaseLine.FindSubmatch(text); m != nil {
-			return dir, string(m[1])
+// findClone returns the clone that contains the working directory, or nil.
+func findClone(ctx context.Context) *tree {
+	dir, _ := os.Getwd()
+	for releaseIn(dir) == "" {
+		if dir == filepath.Dir(dir) {
+			return nil
 		}
+		dir = filepath.Dir(dir)
 	}
-	return "", ""
+	release := releaseIn(dir)
+	c := &tree{dir: dir, version: release + "+" + time.Now().UTC().Format(dateLayout)}
+	commit, errCommit := run(ctx, dir, nil, "git", "describe", "--always", "--abbrev=12", "--exclude=*", "--dirty=.dirty")
+	date, errDate := run(ctx, dir, []string{"TZ=UTC"}, "git", "log", "-1", "--no-show-signature", "--format=%cd", "--date=format-local:%Y%m%d%H%M%S")
+	if errCommit == nil && errDate == nil {
+		c.commit, c.version = commit, release+"+"+date+"."+commit
+	}
+	return c
+}
+
+// releaseIn returns the version number of the source in a directory, or "" if that is not the root of orch's source.
+func releaseIn(dir string) string {
+	text, _ := os.ReadFile(filepath.Join(dir, "cmd", "orch", "version.go"))
+	if m := releaseLine.FindSubmatch(text); m != nil {
+		return string(m[1])
+	}
+	return ""
 }
 
 // build returns the content of a package.
-func (c *clone) build(ctx context.Context, f File) ([]byte, error) {
+func (c *tree) build(ctx context.Context, f File) ([]byte, error) {
 	config, err := os.ReadFile(filepath.Join(c.dir, "packaging", "nfpm.yaml"))
 	if err != nil {
 		return nil, err
@@ -93,7 +116,7 @@ func (c *clone) build(ctx context.Context, f File) ([]byte, error) {
 	}
 	defer os.RemoveAll(work)
 	program, configFile, target := filepath.Join(work, "orch"), filepath.Join(work, "nfpm.yaml"), filepath.Join(work, f.Name)
-	_, err = c.run(ctx, []string{"GOOS=linux", "GOARCH=" + f.Arch},
+	_, err = run(ctx, c.dir, []string{"GOOS=linux", "GOARCH=" + f.Arch},
 		"go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w -X main.commit="+c.commit, "-o", program, "./cmd/orch")
 	if err != nil {
 		return nil, err
@@ -104,7 +127,11 @@ func (c *clone) build(ctx context.Context, f File) ([]byte, error) {
 	if err := os.WriteFile(configFile, generatedFile.ReplaceAll(config, nil), 0o600); err != nil {
 		return nil, err
 	}
-	_, err = c.run(ctx, []string{"GOOS=", "GOARCH=", "RELEASE_REPOSITORY=", "ARCH=" + f.Arch, "PACKAGE_VERSION=" + c.version, "PROGRAM=" + filepath.ToSlash(program)},
+	files := filepath.Join(work, "files")
+	if err := c.stage(files, string(config)); err != nil {
+		return nil, err
+	}
+	_, err = run(ctx, files, []string{"GOOS=", "GOARCH=", "RELEASE_REPOSITORY=", "ARCH=" + f.Arch, "PACKAGE_VERSION=" + c.version, "PROGRAM=" + filepath.ToSlash(program)},
 		"go", "run", nfpm, "package", "--config", configFile, "--packager", string(f.Format), "--target", target)
 	if err != nil {
 		return nil, err
@@ -112,8 +139,8 @@ func (c *clone) build(ctx context.Context, f File) ([]byte, error) {
 	return os.ReadFile(target)
 }
 
-// manual returns the files that a text of nfpm.yaml puts into /usr/share/doc/orch, as paths from the clone's root.
-func (c *clone) manual(config string) ([]string, error) {
+// manual returns the files that a text of nfpm.yaml puts into /usr/share/doc/orch, as paths from the tree's root.
+func (c *tree) manual(config string) ([]string, error) {
 	var files []string
 	for line := range strings.Lines(config) {
 		match := manualFiles.FindStringSubmatch(line)
@@ -129,10 +156,58 @@ func (c *clone) manual(config string) ([]string, error) {
 	return files, nil
 }
 
+// packaging returns the files in the directory packaging, as paths from the tree's root.
+func (c *tree) packaging() (files []string, err error) {
+	err = fs.WalkDir(os.DirFS(c.dir), "packaging", func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && !entry.IsDir() {
+			files = append(files, name)
+		}
+		return err
+	})
+	return files, err
+}
+
+// stage copies the files that nfpm reads into a directory, with the modes that they get in a package. In a module they
+// are read-only, and in a clone they depend on the user's umask. config is the text of nfpm.yaml.
+func (c *tree) stage(dir, config string) error {
+	pages, err := c.manual(config)
+	if err != nil {
+		return err
+	}
+	scripts, err := c.packaging()
+	if err != nil {
+		return err
+	}
+	for _, name := range append(pages, scripts...) {
+		if err := copyReadable(filepath.Join(c.dir, name), filepath.Join(dir, name)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func copyReadable(from, to string) error {
+	content, err := os.ReadFile(from)
+	if err != nil {
+		return err
+	}
+	if err := os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
+		return err
+	}
+	if err := os.WriteFile(to, content, 0o600); err != nil {
+		return err
+	}
+	return os.Chmod(to, 0o644)
+}
+
 // archive packs the program, the manual and the directory packaging, whose install.sh writes man pages and completions
 // on the machine. config is the text of nfpm.yaml.
-func (c *clone) archive(program, config string) ([]byte, error) {
+func (c *tree) archive(program, config string) ([]byte, error) {
 	pages, err := c.manual(config)
+	if err != nil {
+		return nil, err
+	}
+	scripts, err := c.packaging()
 	if err != nil {
 		return nil, err
 	}
@@ -154,26 +229,24 @@ func (c *clone) archive(program, config string) ([]byte, error) {
 			return nil, err
 		}
 	}
-	dir := filepath.Join(c.dir, "packaging")
-	err = fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() {
-			return err
+	for _, name := range scripts {
+		if err := add(strings.TrimPrefix(name, "packaging/"), filepath.Join(c.dir, name)); err != nil {
+			return nil, err
 		}
-		return add(name, filepath.Join(dir, name))
-	})
-	err = errors.Join(err, add("orch", program), files.Close(), zipped.Close())
+	}
+	err = errors.Join(add("orch", program), files.Close(), zipped.Close())
 	return packed.Bytes(), err
 }
 
-// run runs a program in the clone, with more variables, and returns its output.
-func (c *clone) run(ctx context.Context, env []string, program string, args ...string) (string, error) {
+// run runs a program in a directory, with more variables, and returns its output, also after an error.
+func run(ctx context.Context, dir string, env []string, program string, args ...string) (string, error) {
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, program, args...)
-	cmd.Dir, cmd.Stderr = c.dir, &stderr
-	cmd.Env = append(cmd.Environ(), append(env, "CGO_ENABLED=0")...)
+	cmd.Dir, cmd.Stderr = dir, &stderr
+	cmd.Env = append(cmd.Environ(), append(env, "CGO_ENABLED=0", "GOWORK=off")...)
 	out, err := cmd.Output()
 	if err != nil {
-		return "", fmt.Errorf("%s %s: %w\n%s", program, args[0], err, bytes.TrimSpace(stderr.Bytes()))
+		err = fmt.Errorf("%s %s: %w\n%s", program, args[0], err, bytes.TrimSpace(stderr.Bytes()))
 	}
-	return strings.TrimSpace(string(out)), nil
+	return strings.TrimSpace(string(out)), err
 }

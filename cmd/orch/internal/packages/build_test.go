@@ -15,6 +15,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"runtime"
+	"runtime/debug"
 	"strings"
 	"testing"
 
@@ -161,12 +162,21 @@ func TestNothingToBuildWith(t *testing.T) {
 	}
 	_, err = s.For(t.Context(), Tar, "amd64")
 	says(err, "clone the repository again")
+	t.Chdir(t.TempDir())
+	t.Setenv("GOPROXY", "off")
+	for version, want := range map[string]string{
+		"(devel)":      "it was not built from a version of its module",
+		"v0.3.0+dirty": "it was not built from a version of its module",
+		"v0.3.0":       "download example.com/orch@v0.3.0: ",
+	} {
+		asModule(t, debug.Module{Path: "example.com/orch", Version: version})
+		_, err = Open(t.Context(), "", "0.3", io.Discard)
+		says(err, want)
+		says(err, "--package")
+	}
 	t.Setenv("PATH", onlyPrograms(t, "git"))
 	_, err = Open(t.Context(), "", "0.3", io.Discard)
-	says(err, "install Go")
-	t.Chdir(t.TempDir())
-	_, err = Open(t.Context(), "", "0.3", io.Discard)
-	says(err, "downloads no packages: run the command in a clone")
+	says(err, "install Go (https://go.dev/dl/), or name packages with --package")
 }
 
 // A release takes its packages from its own repository, also in a clone, and only with the right checksums.
@@ -217,4 +227,11 @@ func TestWorkflowSetsRepository(t *testing.T) {
 			t.Errorf("%s: want %s and %s in\n%s", script, want, nfpm, got)
 		}
 	}
+}
+
+// asModule makes the program seem built from a module.
+func asModule(t *testing.T, module debug.Module) {
+	before := ownModule
+	ownModule = func() debug.Module { return module }
+	t.Cleanup(func() { ownModule = before })
 }

@@ -14,7 +14,7 @@ import (
 func TestOrderOfVersions(t *testing.T) {
 	need.Program(t, "dpkg")
 	need.Program(t, "rpm")
-	source, err := openClone(t.Context(), io.Discard)
+	source, err := openSourceCode(t.Context(), io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -30,7 +30,7 @@ const (
 const sumsFile = "SHA256SUMS"
 
 // FlagUsage describes --package.
-const FlagUsage = "file, directory or URL, the `location` of orch's packages (default: ./dist if it has packages; else a release downloads them, and another orch builds them in its clone)"
+const FlagUsage = "file, directory or URL, the `location` of orch's packages (default: ./dist if it has packages; else a release downloads them, and another orch builds them with Go)"
 
 // File is a package. Its content is in memory, so that the checked bytes are the installed ones.
 type File struct {
@@ -82,14 +82,14 @@ func Arch(machine string) string {
 type Source struct {
 	location string
 	files    []File
-	// sums has the checksums by file name. It is nil for a clone, and for local files without SHA256SUMS.
+	// sums has the checksums by file name. It is nil for source code, and for local files without SHA256SUMS.
 	sums map[string]string
 	read func(ctx context.Context, name string) ([]byte, error)
 }
 
 // Open lists the packages at a location: a file, a directory, or the URL of either. An empty location means ./dist
 // if that has packages. Otherwise a release takes the published packages of version, and any other build those of
-// the clone in which it runs.
+// the clone in which it runs, or else of its own module.
 func Open(ctx context.Context, location, version string, progress io.Writer) (*Source, error) {
 	switch {
 	case strings.HasPrefix(location, "https://"), strings.HasPrefix(location, "http://"):
@@ -101,7 +101,7 @@ func Open(ctx context.Context, location, version string, progress io.Writer) (*S
 		return s, nil
 	}
 	if manual.Repository == "" {
-		return openClone(ctx, progress)
+		return openSourceCode(ctx, progress)
 	}
 	release, _, _ := strings.Cut(version, "+")
 	s, err := openURL(ctx, manual.Repository+"/releases/download/v"+release)
