@@ -27,7 +27,7 @@ func TestRetire(t *testing.T) {
 	laptop := func(args ...string) (string, error) {
 		out, err := d.Exec(t.Context(), lab.ClientName, append([]string{"env", "-u", "ORCH_HOST", "HOME=" + home, d.orch}, args...)...)
 		t.Logf("orch %s: %v\n%s", strings.Join(args, " "), err, out)
-		return out, err
+		return string(out), err
 	}
 	must := func(words []string, args ...string) {
 		t.Helper()
