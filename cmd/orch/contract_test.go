@@ -104,7 +104,7 @@ var dutiful = map[string]struct {
 // exempt has all other commands, by the reason why they have no duty.
 var exempt = map[string]string{
 	"it only reads": `ps, logs, stack ls, stack ps, stack services, stack logs, stack config, stack history, stack diff, service ls, service inspect,
-		service ps, service logs, job ls, job history, job logs, http ls, address ls, network ls, network inspect, volume ls, volume inspect,
+		service ps, service logs, job ls, job history, job logs, http ls, http paths, address ls, network ls, network inspect, volume ls, volume inspect,
 		volume backups, volume store ls, volume store key, secret ls, secret inspect, config ls, config inspect, info, node ls, node inspect,
 		node ps, cluster inspect, user ls, context ls, context show, top, why, inspect, events, notify ls, doctor, net ls, net flows,
 		net drops, net trace, net blocks, net list ls, net list show, net rules, lab ls, version`,

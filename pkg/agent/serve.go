@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orch-dev/orch/internal/logfilter"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
@@ -24,15 +25,20 @@ func with[Part, Req, Res any](open func(context.Context) (Part, error), handle f
 	}
 }
 
-// ServeOutput lets managers read the output of tasks.
-func ServeOutput(mux *rpc.Mux, output Output) {
-	rpc.ServeStream(mux, api.CallTaskLogs, func(ctx context.Context, req *api.TaskLogsRequest, send func(*api.LogChunk) error) error {
+// ServeOutput lets managers read the output of tasks. kept lists the output of ended tasks.
+func ServeOutput(mux *rpc.Mux, output Output, filter logfilter.Filter, kept func(*api.KeptLogsRequest) *api.KeptLogs) {
+	all := func(ctx context.Context, id api.TaskID, options api.LogOptions, send func(*api.LogChunk) error) error {
 		var mu sync.Mutex
-		stdout := &chunkWriter{mu: &mu, send: send, stamped: req.Options.Timestamps}
-		stderr := &chunkWriter{mu: &mu, send: send, stamped: req.Options.Timestamps, stderr: true}
-		options := req.Options
+		stdout := &chunkWriter{mu: &mu, send: send, stamped: options.Timestamps}
+		stderr := &chunkWriter{mu: &mu, send: send, stamped: options.Timestamps, stderr: true}
 		options.Timestamps = true // for LogChunk.At
-		err := output.Logs(ctx, req.Task, options, stdout, stderr)
+		return output.Logs(ctx, id, options, stdout, stderr)
+	}
+	rpc.Serve(mux, api.CallKeptLogs, func(_ context.Context, req *api.KeptLogsRequest) (*api.KeptLogs, error) { return kept(req), nil })
+	rpc.ServeStream(mux, api.CallTaskLogs, func(ctx context.Context, req *api.TaskLogsRequest, send func(*api.LogChunk) error) error {
+		err := filter.Read(ctx, func(ctx context.Context, options api.LogOptions, send func(*api.LogChunk) error) error {
+			return all(ctx, req.Task, options, send)
+		}, req.Options, send)
 		if err != nil && (ctx.Err() != nil || errors.Is(err, api.ErrRuntimeUnavailable)) { // a manager that follows the output asks again
 			return api.Errorf(api.CodeUnavailable, "%v", err)
 		}

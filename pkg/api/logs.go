@@ -1,6 +1,9 @@
 package api
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // LogOptions selects a part of a task's output.
 type LogOptions struct {
@@ -12,6 +15,8 @@ type LogOptions struct {
 	Details    bool      `json:",omitempty"` // the log driver's labels and variables before each line
 	// Access selects a front door's requests to the service with this full name, instead of all output.
 	Access string `json:",omitempty"`
+	// Grep selects the lines that match a regular expression. Tail then counts only these.
+	Grep string `json:",omitempty"`
 	// Resume continues a stream that broke. It replaces Tail and Since.
 	Resume *LogResume `json:",omitempty"`
 }
@@ -55,4 +60,51 @@ type LogChunk struct {
 	Stderr bool      `json:"stderr,omitempty"`
 	At     time.Time `json:"at,omitzero"` // by the node's clock; zero: unknown
 	Data   []byte    `json:"data"`
+	// Notice marks a message of orch about output that is missing. No filter may hide it.
+	Notice bool `json:"notice,omitempty"`
+	// Filtered confirms that the sender has applied LogOptions.Grep. Version 0.6.0 ignores that option.
+	Filtered bool `json:"filtered,omitempty"`
+}
+
+// The beginnings of the lines that a node puts in place of output that is gone.
+const (
+	LogCut         = "orch: earlier output was cut"
+	LogCutEntirely = "orch: this task's output was cut entirely"
+)
+
+// KeptLogDays is how long a node keeps the output of an ended task.
+const KeptLogDays = 7
+
+// KeptLogsRequest asks a node which output of ended tasks it has. The stack belongs to a service's identity: another
+// stack may have had a service of the same name.
+type KeptLogsRequest struct {
+	Stack    string    `json:"stack"`              // empty: services without a stack
+	Services []string  `json:"services,omitempty"` // full names; none: all
+	Since    time.Time `json:"since,omitzero"`
+	Until    time.Time `json:"until,omitzero"`
+}
+
+// Selects reports whether the request asks for a part of a log.
+func (r *KeptLogsRequest) Selects(log *KeptLog) bool {
+	named := len(r.Services) == 0 || slices.Contains(r.Services, log.Service)
+	inTime := !log.Ended.Before(r.Since) && (r.Until.IsZero() || !log.Started.After(r.Until))
+	return log.Stack == r.Stack && named && inTime
+}
+
+// KeptLogs is a node's answer to a KeptLogsRequest.
+type KeptLogs struct {
+	Logs []KeptLog `json:"logs,omitempty"`
+	// Gone has an entry without a task for each service that has lost logs. Its times span all these logs.
+	Gone []KeptLog `json:"gone,omitempty"`
+}
+
+// KeptLog describes the output of an ended task.
+type KeptLog struct {
+	Task    TaskID `json:"task,omitempty"`
+	Stack   string `json:"stack,omitempty"`
+	Service string `json:"service"` // full name
+	Slot    int    `json:"slot,omitempty"`
+	// All output is between Started and Ended, by the node's clock.
+	Started time.Time `json:"started,omitzero"`
+	Ended   time.Time `json:"ended"`
 }

@@ -33,6 +33,7 @@ var (
 	CallClientTotals = unary[Empty, ClientTotals]("/orch.agent/ClientTotals", AccessManager, ByNode, Reads)
 	CallDoorFailures = unary[Empty, DoorFailures]("/orch.agent/DoorFailures", AccessManager, ByNode, Reads)
 	CallTaskLogs     = stream[TaskLogsRequest, LogChunk]("/orch.agent/TaskLogs", AccessManager, ByNode, Reads)
+	CallKeptLogs     = unary[KeptLogsRequest, KeptLogs]("/orch.agent/KeptLogs", AccessManager, ByNode, Reads)
 	CallMissingPaths = unary[Paths, Paths]("/orch.agent/MissingPaths", AccessManager, ByNode, Writes) // returns the paths that do not exist on the node
 	CallListeners    = unary[Empty, Listeners]("/orch.agent/Listeners", AccessManager, ByNode, Reads)
 	CallMadeVolumes  = unary[VolumeNames, MadeVolumes]("/orch.agent/MadeVolumes", AccessManager, ByNode, Reads)

@@ -14,7 +14,7 @@ import (
 // Following a service's output includes the complete output of later tasks. It ends when the
 // service is removed.
 func TestLogsFollowAService(t *testing.T) {
-	s, ctx := newSite(t), deadline(t)
+	s, ctx := newLogSite(t), deadline(t)
 	runs := func(id api.TaskID) api.Change {
 		return api.Change{Task: &api.Task{ID: id, ServiceID: "web", ServiceName: "blog_web", Slot: 1, NodeID: s.Node,
 			Status: api.TaskStatus{State: api.TaskRunning, ContainerID: "c"}}}
@@ -51,7 +51,7 @@ func TestLogsFollowAService(t *testing.T) {
 
 // The access log of a service is in the output of the front door's tasks.
 func TestAccessLogs(t *testing.T) {
-	s, ctx := newSite(t), deadline(t)
+	s, ctx := newLogSite(t), deadline(t)
 	web, db := spec("blog_web"), spec("blog_db")
 	web.HTTP = []api.HTTPRoute{{Host: "blog.example", Port: 80}}
 	must(s.Replica.Commit(ctx, []api.Change{
@@ -77,7 +77,7 @@ func TestAccessLogs(t *testing.T) {
 // The output of ended tasks comes in their order. If the last task has no output left, the
 // stream says how it ended.
 func TestLogsOfTasksThatHaveEnded(t *testing.T) {
-	s, ctx := newSite(t), deadline(t)
+	s, ctx := newLogSite(t), deadline(t)
 	must(s.Replica.Commit(ctx, []api.Change{{Service: &api.Service{ID: "job", Stack: "blog", Spec: spec("blog_job")}}}))
 	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 	ended := func(id api.TaskID, node api.NodeID) {
@@ -112,7 +112,7 @@ func TestLogsOfTasksThatHaveEnded(t *testing.T) {
 // Global services' tasks are named after their nodes.
 func TestLogsNameTheNode(t *testing.T) {
 	for _, removed := range []bool{false, true} {
-		s, ctx := newSite(t), deadline(t)
+		s, ctx := newLogSite(t), deadline(t)
 		must(s.Replica.Commit(ctx, []api.Change{
 			{Service: &api.Service{ID: "agent", Stack: "blog", Spec: spec("blog_agent")}},
 			{Task: &api.Task{ID: "a", ServiceID: "agent", ServiceName: "blog_agent", NodeID: s.Node,
@@ -133,7 +133,7 @@ func TestLogsNameTheNode(t *testing.T) {
 // A stack's output comes in the order of its times, with or without Follow. A name selects a service, a
 // slot or a task.
 func TestLogsOfAStack(t *testing.T) {
-	s, ctx := newSite(t), deadline(t)
+	s, ctx := newLogSite(t), deadline(t)
 	at := func(second int64, text string) api.LogChunk { return *chunkAt(second, text) }
 	s.said = map[api.TaskID][]api.LogChunk{
 		"web1old": {at(1, "a"), at(4, "d")}, "web1": {at(6, "f"), at(8, "h")}, "web2": {at(2, "b"), at(7, "g")},

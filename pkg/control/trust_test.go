@@ -15,6 +15,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -38,6 +39,7 @@ type site struct {
 	sec  *rpc.Security
 	own  atomic.Pointer[ownKey]        // of the manager
 	said map[api.TaskID][]api.LogChunk // what tasks wrote, for ProcTaskLogs
+	kept api.KeptLogs
 }
 
 // ownKey is credentials with their key.
@@ -121,6 +123,12 @@ func newSite(t testing.TB) *site {
 	done := make(chan error, 1)
 	mux := rpc.NewMux()
 	mux.HandlePrefix("/orch.cluster/", s.Server)
+	rpc.Serve(mux, api.CallKeptLogs, func(_ context.Context, req *api.KeptLogsRequest) (*api.KeptLogs, error) {
+		selected := func(logs []api.KeptLog) []api.KeptLog {
+			return slices.DeleteFunc(slices.Clone(logs), func(log api.KeptLog) bool { return !req.Selects(&log) })
+		}
+		return &api.KeptLogs{Logs: selected(s.kept.Logs), Gone: selected(s.kept.Gone)}, nil
+	})
 	rpc.ServeStream(mux, api.CallTaskLogs, func(_ context.Context, req *api.TaskLogsRequest, send func(*api.LogChunk) error) error {
 		if strings.HasPrefix(string(req.Task), "silent") {
 			return api.Errorf(api.CodeNotFound, "nothing of %s is here", req.Task)

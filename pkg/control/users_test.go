@@ -101,7 +101,7 @@ func TestAccess(t *testing.T) {
 		}
 	}
 	for who, client := range map[string]*rpc.Client{"admin": admin.Client, "viewer": viewer.Client} {
-		for _, procedure := range []string{api.CallAddToGroup.Path, api.CallImageSources.Path, api.CallStreamState.Path, api.CallTaskLogs.Path, api.CallImageLayer.Path, api.CallClock.Path} {
+		for _, procedure := range []string{api.CallAddToGroup.Path, api.CallImageSources.Path, api.CallStreamState.Path, api.CallTaskLogs.Path, api.CallKeptLogs.Path, api.CallImageLayer.Path, api.CallClock.Path} {
 			if may(t, client, procedure) {
 				t.Errorf("%s may call %s", who, procedure)
 			}

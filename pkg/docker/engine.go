@@ -34,10 +34,10 @@ type Config struct {
 	// ImageDir holds partial images while they are copied to or from this node. It may be
 	// empty if no image is copied.
 	ImageDir string
-	// OutputDir keeps the last output of removed containers; empty: no log is kept. Wanted
-	// reports whether a task's output can still be requested; nil: always.
+	// OutputDir keeps the last output of removed containers; empty: no log is kept.
 	OutputDir string
-	Wanted    func(api.TaskID) bool
+	// View returns the node's view of the state. While it or its result is nil, no kept output is removed for its age.
+	View func() *api.Snapshot
 	// VolumeDir records since when an anonymous volume has belonged to no slot.
 	VolumeDir string
 	// PauseGuard is a command that calls freezer.RunGuard. It ends a pause of PauseWriters if this process
@@ -63,7 +63,8 @@ type Engine struct {
 	entering  keyed.Mutex // by task: held while a command or a pause begins
 	guarding  keyed.Mutex // by volume: held while it gets a guard, or is removed
 	stopping  sync.Map    // IDs of the tasks that are being stopped
-	keptLogs  sync.Mutex  // held while whole logs are added or pruned
+	keptLogs  sync.Mutex  // guards kept, and the files that it lists
+	kept      *keptIndex  // see index
 	ended     endedSet
 	removals  removals
 	files     fileWatch

@@ -10,7 +10,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"time"
+
+	"github.com/moby/moby/api/types/container"
+	"github.com/moby/moby/client"
 
 	"github.com/orch-dev/orch/pkg/api"
 )
@@ -18,12 +22,11 @@ import (
 // Users ask for a task's output after its container was removed: what did the job do, why
 // does the program crash? So the last output of a task is kept in a file, in the log format
 // of Kubernetes: TIME STREAM TAG TEXT. The tag is F, or P if the line continues in the next
-// entry. If earlier output is missing, the first entry says so. Its tag is C. The node then
+// entry. If earlier output is missing, the first entry says so. Its tag is C. The node
 // tries to keep the whole log too: see kept_logs.go.
 const (
 	keptLines = 1000      // per task
 	keptBytes = 256 << 10 // per task
-	keptTotal = 16 << 20  // bytes on disk, of all tasks
 	// keepPatience limits how long saving the output may delay the removal of a container.
 	keepPatience = 10 * time.Second
 )
@@ -31,22 +34,54 @@ const (
 // keepOutput saves the output of a container before its removal. An error is ignored:
 // the container is removed anyway. Call PruneLogs after the removal.
 func (e *Engine) keepOutput(ctx context.Context, id api.TaskID, container string) {
-	if e.cfg.OutputDir == "" || !e.cfg.wanted(id) {
+	if e.cfg.OutputDir == "" {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, keepPatience)
 	defer cancel()
-	var o ending
-	err := e.output(ctx, container, api.LogOptions{Tail: keptLines + 1, Timestamps: true}, endingWriter{&o, "stdout"}, endingWriter{&o, "stderr"})
-	text := o.file()
-	if err != nil || os.MkdirAll(e.cfg.OutputDir, 0o700) != nil {
+	about, err := e.cli().ContainerInspect(ctx, container, client.ContainerInspectOptions{})
+	if err != nil {
 		return
 	}
+	log := describeLog(id, &about.Container, time.Now())
+	if !canBeAskedFor(e.cfg.view(), &log.KeptLog) {
+		return
+	}
+	engineDir, _ := e.engineDir(ctx) // without it, the task has only its last output
+	_, rotated := e.rotated(&about.Container)
+	o := ending{cut: rotated}
+	err = e.outputOf(ctx, &about.Container, api.LogOptions{Tail: keptLines + 1, Timestamps: true}, endingWriter{&o, "stdout"}, endingWriter{&o, "stderr"})
+	text := o.file()
+	if err != nil {
+		return
+	}
+	e.keptLogs.Lock()
+	defer e.keptLogs.Unlock()
 	path := filepath.Join(e.cfg.OutputDir, string(id))
-	if err := os.WriteFile(path, orBlankLine(text), 0o600); err != nil { // the disk may be full
+	if os.MkdirAll(e.cfg.OutputDir, 0o700) != nil || os.WriteFile(path, orBlankLine(text), 0o600) != nil { // the disk may be full
 		_ = os.Remove(path)
-	} else if !bytes.Equal(text, o.text) || o.cut {
-		e.keepWholeLog(ctx, id, container)
+		e.index().noteGone(log.KeptLog)
+		return
+	}
+	if engineDir != "" {
+		e.keepWholeLog(engineDir, id, container, rotated)
+	}
+	if !e.index().has(id) {
+		e.index().add(log)
+	}
+}
+
+// describeLog returns the index entry for a container that has ended, or ends now.
+func describeLog(id api.TaskID, c *container.InspectResponse, now time.Time) *keptLog {
+	labels := c.Config.Labels
+	slot, _ := strconv.Atoi(labels[LabelSlot])
+	end := now
+	if !c.State.Running {
+		end = parseTime(c.State.FinishedAt)
+	}
+	return &keptLog{
+		KeptLog: api.KeptLog{Task: id, Stack: labels[LabelStack], Service: labels[LabelService], Slot: slot, Started: parseTime(c.Created), Ended: now},
+		Run:     runKindOf(end.Sub(parseTime(c.State.StartedAt)), c.State.ExitCode),
 	}
 }
 
@@ -74,7 +109,7 @@ func (o *ending) file() []byte {
 		return text
 	}
 	at, _, _ := bytes.Cut(text, []byte(" "))
-	return fmt.Appendf(nil, "%s stderr C orch: earlier output was cut: the node keeps only the last %d lines of this removed container, at most %d KB\n%s",
+	return fmt.Appendf(nil, "%s stderr C "+api.LogCut+": the node keeps only the last %d lines of this removed container, at most %d KB\n%s",
 		at, keptLines, keptBytes>>10, text)
 }
 
@@ -147,8 +182,8 @@ func (c *Config) lastOutput(id api.TaskID, opts api.LogOptions) (lines []keptLin
 	if err != nil {
 		return nil, err
 	}
-	if info, err := f.Stat(); err == nil && len(text) == 0 { // see pruneOutput
-		text = fmt.Appendf(nil, "%s stderr C orch: this task's output was cut entirely: the node's limit for the logs of removed containers is reached\n",
+	if info, err := f.Stat(); err == nil && len(text) == 0 { // see limitLastOutput
+		text = fmt.Appendf(nil, "%s stderr C "+api.LogCutEntirely+": the node's limit for the logs of removed containers is reached\n",
 			info.ModTime().UTC().Format(time.RFC3339Nano))
 	}
 	for line := range bytes.Lines(text) {
@@ -187,29 +222,18 @@ func copyLastOutput(lines []keptLine, opts api.LogOptions, stdout, stderr io.Wri
 	return nil
 }
 
-// wanted reports whether the task's output can still be requested.
-func (c *Config) wanted(id api.TaskID) bool { return c.Wanted == nil || c.Wanted(id) }
+// view returns the node's view of the state, or nil.
+func (c *Config) view() *api.Snapshot {
+	if c.View == nil {
+		return nil
+	}
+	return c.View()
+}
 
-// pruneOutput removes output that nobody can request. It empties the oldest files above keptTotal: an empty
-// file means that the output was cut entirely. It returns the remaining files, the newest first.
-func (c *Config) pruneOutput() (kept []fs.FileInfo) {
-	entries, _ := os.ReadDir(c.OutputDir) // the directory may not exist yet
-	for _, entry := range entries {
-		if !c.wanted(api.TaskID(entry.Name())) {
-			_ = os.Remove(filepath.Join(c.OutputDir, entry.Name()))
-		} else if info, err := entry.Info(); err == nil {
-			kept = append(kept, info)
-		}
-	}
-	slices.SortFunc(kept, func(a, b fs.FileInfo) int { return b.ModTime().Compare(a.ModTime()) })
-	const block = 4096 // disk space is allocated in blocks
-	var size int64
-	for _, info := range kept {
-		if size += (info.Size() + block - 1) / block * block; size > keptTotal && info.Size() > 0 {
-			path := filepath.Join(c.OutputDir, info.Name())
-			_ = os.Truncate(path, 0)
-			_ = os.Chtimes(path, info.ModTime(), info.ModTime())
-		}
-	}
-	return kept
+// purgeOutput removes the last output of all tasks, and the index.
+func (e *Engine) purgeOutput() error {
+	e.keptLogs.Lock()
+	defer e.keptLogs.Unlock()
+	e.kept = nil
+	return os.RemoveAll(e.cfg.OutputDir)
 }

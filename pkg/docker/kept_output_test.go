@@ -2,8 +2,6 @@ package docker
 
 import (
 	"bytes"
-	"crypto/rand"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -16,7 +14,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/docker/internal/logfiles"
 )
 
 // outputs holds what Logs wrote to stdout and stderr.
@@ -194,38 +191,6 @@ func TestKeptOutputIsBounded(t *testing.T) {
 	}
 }
 
-// The kept output of all tasks is limited, and contains only tasks whose output can be
-// requested.
-func TestKeptOutputIsPruned(t *testing.T) {
-	cfg := Config{OutputDir: t.TempDir(), Wanted: func(id api.TaskID) bool { return id != "forgotten" }}
-	const size = keptTotal / 4
-	now := time.Now()
-	for i, name := range []string{"newest", "second", "forgotten", "third", "fourth", "fifth", "oldest"} {
-		path := filepath.Join(cfg.OutputDir, name)
-		if err := os.WriteFile(path, make([]byte, size), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Chtimes(path, now, now.Add(-time.Duration(i)*time.Minute)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	cfg.pruneOutput()
-	entries, err := os.ReadDir(cfg.OutputDir)
-	var left []string
-	for _, entry := range entries {
-		if info, _ := entry.Info(); info.Size() > 0 {
-			left = append(left, entry.Name())
-		}
-	}
-	var notice bytes.Buffer
-	if err := copyKept(&cfg, "oldest", nil, &notice); err != nil || !strings.Contains(notice.String(), "was cut") || len(entries) != 6 {
-		t.Errorf("%d files; the oldest says %q, %v", len(entries), notice.String(), err)
-	}
-	if diff := cmp.Diff([]string{"fourth", "newest", "second", "third"}, left); err != nil || diff != "" {
-		t.Errorf("%v (-want +got):\n%s", err, diff)
-	}
-}
-
 // A damaged file still gives its intact lines, and a task ID with a path never reads
 // another file.
 func TestDamagedOutput(t *testing.T) {
@@ -255,36 +220,4 @@ func copyKept(cfg *Config, id api.TaskID, stdout, stderr io.Writer) error {
 		return err
 	}
 	return copyLastOutput(lines, api.LogOptions{}, stdout, stderr)
-}
-
-// Whole logs take a part of the disk's free space. Newer ones take precedence, and those of unknown tasks go.
-func TestWholeLogsArePruned(t *testing.T) {
-	const mb = 1 << 20
-	cfg, dir, now := Config{OutputDir: t.TempDir()}, t.TempDir(), time.Now()
-	names := []string{"newest", "second", "third", "unknown"}
-	for i, name := range names {
-		last := filepath.Join(cfg.OutputDir, name)
-		content := make([]byte, 4*mb)
-		_, _ = rand.Read(content) // a file system may compress
-		err := errors.Join(os.Mkdir(filepath.Join(dir, name), 0o700), os.WriteFile(filepath.Join(dir, name, "0a-json.log"), content, 0o600))
-		if name != "unknown" {
-			err = errors.Join(err, os.WriteFile(last, nil, 0o600), os.Chtimes(last, now, now.Add(-time.Duration(i)*time.Minute)))
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	for _, step := range []struct {
-		free int64
-		want []int64 // rounded to MB
-	}{{1 << 40, []int64{4, 4, 4, 0}}, {48 * mb, []int64{4, 2, 0, 0}}, {0, []int64{0, 0, 0, 0}}} {
-		pruneWholeLogs(dir, cfg.pruneOutput(), step.free)
-		var got []int64
-		for _, name := range names {
-			got = append(got, (logfiles.Size(filepath.Join(dir, name))+mb/2)/mb)
-		}
-		if diff := cmp.Diff(step.want, got); diff != "" {
-			t.Errorf("with %d MB free (-want +got):\n%s", step.free/mb, diff)
-		}
-	}
 }

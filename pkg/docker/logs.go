@@ -6,15 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path/filepath"
 	"strconv"
 	"time"
 
 	cerrdefs "github.com/containerd/errdefs"
 	"github.com/moby/moby/api/pkg/stdcopy"
+	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/docker/internal/dockerd"
+	"github.com/orch-dev/orch/pkg/docker/internal/logfiles"
 )
 
 // Logs copies the task's output to stdout and stderr; a nil writer skips that stream. Each Write is a
@@ -23,9 +26,12 @@ import (
 // the output that the node has kept.
 func (e *Engine) Logs(ctx context.Context, id api.TaskID, opts api.LogOptions, stdout, stderr io.Writer) error {
 	op := "logs of task " + string(id)
-	found, err := e.list(ctx, taskLabel(id), LabelRole+"="+RoleTask)
-	if err != nil {
-		return dockerd.Wrap(op, err)
+	var found []container.Summary
+	var err error
+	if !e.hasOnlyOutput(id) {
+		if found, err = e.list(ctx, taskLabel(id), LabelRole+"="+RoleTask); err != nil {
+			return dockerd.Wrap(op, err)
+		}
 	}
 	if len(found) > 0 {
 		err = e.output(ctx, found[0].ID, opts, stdout, stderr)
@@ -70,6 +76,33 @@ func (e *Engine) output(ctx context.Context, container string, opts api.LogOptio
 	if err != nil {
 		return err
 	}
+	if opts.Tail == 0 {
+		if oldest, cut := e.rotated(&about.Container); cut && !oldest.Before(opts.Since) {
+			notice := logfiles.Entry{At: oldest, Stderr: true, Text: []byte(api.LogCut + ": log rotation has removed it\n")}
+			if err := writeEntry(notice, opts, stdout, stderr); err != nil {
+				return err
+			}
+		}
+	}
+	return e.outputOf(ctx, &about.Container, opts, stdout, stderr)
+}
+
+// rotated reports whether a container's log has lost its beginning, and when the rest begins.
+func (e *Engine) rotated(c *container.InspectResponse) (oldest time.Time, cut bool) {
+	const localFiles = 5 // the default of the driver local
+	log := c.HostConfig.LogConfig
+	maxFiles, err := strconv.Atoi(log.Config["max-file"])
+	if err != nil && log.Type != jsonFile {
+		maxFiles = localFiles
+	}
+	if e.DataDir() == "" {
+		return oldest, false
+	}
+	return logfiles.Rotated(filepath.Join(e.DataDir(), "containers", c.ID), maxFiles, parseTime(c.State.StartedAt))
+}
+
+// outputOf is output for a container that was inspected, without a notice about rotation.
+func (e *Engine) outputOf(ctx context.Context, c *container.InspectResponse, opts api.LogOptions, stdout, stderr io.Writer) error {
 	o := client.ContainerLogsOptions{ShowStdout: stdout != nil, ShowStderr: stderr != nil, Follow: opts.Follow, Timestamps: opts.Timestamps, Details: opts.Details}
 	if opts.Tail > 0 {
 		o.Tail = strconv.Itoa(opts.Tail)
@@ -80,12 +113,12 @@ func (e *Engine) output(ctx context.Context, container string, opts api.LogOptio
 	if !opts.Until.IsZero() {
 		o.Until = opts.Until.Format(time.RFC3339Nano)
 	}
-	res, err := e.cli().ContainerLogs(ctx, container, o)
+	res, err := e.cli().ContainerLogs(ctx, c.ID, o)
 	if err != nil {
 		return err
 	}
 	defer res.Close()
-	if about.Container.Config.Tty { // stdout and stderr are one stream
+	if c.Config.Tty { // stdout and stderr are one stream
 		return copyLines(orDiscard(stdout), res)
 	}
 	_, err = stdcopy.StdCopy(orDiscard(stdout), orDiscard(stderr), res)

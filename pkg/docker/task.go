@@ -199,7 +199,7 @@ func (e *Engine) Purge(ctx context.Context) error {
 	}
 	// Continue after an error.
 	return dockerd.Wrap("purge containers", errors.Join(e.removeAll(ctx, found), e.purgeAnonymous(ctx), e.sweepFiles(),
-		os.RemoveAll(e.cfg.tasksDir()), os.RemoveAll(e.cfg.OutputDir), e.purgeWholeLogs(ctx)))
+		os.RemoveAll(e.cfg.tasksDir()), e.purgeOutput(), e.purgeWholeLogs(ctx)))
 }
 
 // list returns this node's containers that have all the labels (KEY=VALUE).

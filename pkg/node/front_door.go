@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/orch-dev/orch/internal/logfilter"
 	"github.com/orch-dev/orch/pkg/agent"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/docker"
@@ -49,8 +50,8 @@ func (m *member) openTrafficParts() error {
 	return nil
 }
 
-// taskOutput returns the output of tasks, in which `orch service logs --access` selects the requests to one service.
-func (m *member) taskOutput() agent.Output { return accesslog.Filter{All: m.engine} }
+// logFilter also finds the requests to one service in the output of a front door.
+var logFilter = logfilter.Filter{Requests: accesslog.Matcher}
 
 // removeSockets removes the directory in which front doors find their daemon.
 func (b *base) removeSockets() error {

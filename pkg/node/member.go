@@ -186,7 +186,7 @@ func (b *base) engineConfig(self identity.Self) docker.Config {
 
 func (m *member) openEngine() (err error) {
 	cfg := m.engineConfig(m.self)
-	cfg.Wanted, cfg.PauseGuard = m.showsOutput, pauseGuard
+	cfg.View, cfg.PauseGuard = m.view, pauseGuard
 	if m.engine, err = docker.New(cfg); err != nil {
 		return err
 	}
@@ -195,17 +195,6 @@ func (m *member) openEngine() (err error) {
 		return err
 	}
 	return m.engine.Images.SweepImages(time.Now())
-}
-
-// showsOutput reports whether `orch service logs` may ask for the output of a task that has
-// ended: while the cluster knows the task and its service.
-func (m *member) showsOutput(id api.TaskID) bool {
-	view := m.view()
-	if view == nil {
-		return true
-	}
-	t := view.Tasks[id]
-	return t != nil && view.Services[t.ServiceID] != nil
 }
 
 // sweepInterval is the interval at which the node removes partial images and old logs.

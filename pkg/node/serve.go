@@ -94,7 +94,7 @@ func (m *member) handle() {
 	rpc.Serve(m.mux, api.CallBypassed, m.bypassed)
 	rpc.Serve(m.mux, api.CallLoad, m.load)
 	m.expiry.Serve(m.mux)
-	agent.ServeOutput(m.mux, m.taskOutput())
+	agent.ServeOutput(m.mux, m.engine, logFilter, m.engine.KeptLogs)
 	agent.ServeAttach(m.mux, func() (agent.Access, error) { return access{m.engine, m.view}, nil })
 	agent.ServeImages(m.mux, func(context.Context) (agent.ImageStore, error) { return m.engine.Images, nil }, time.Now)
 	agent.ServeNet(m.mux, m.network, m.view)

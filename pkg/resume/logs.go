@@ -14,10 +14,11 @@ import (
 const maxPositions = 500
 
 // Logs passes each chunk of a log to each exactly once, also if the stream breaks. open requests the log with the
-// given options. waiting is Policy.Waiting.
+// given options. waiting is Policy.Waiting. Logs fails if the leader ignores options.Grep.
 func Logs(ctx context.Context, options api.LogOptions, waiting func(error),
 	open func(context.Context, api.LogOptions, func(*api.LogChunk) error) error, each func(*api.LogChunk) error) error {
 	read := make(positions)
+	announced := make(map[string]bool) // each attempt repeats the notices that belong to no task
 	var start time.Time
 	return Follow(ctx, Policy{Endless: options.Follow, Waiting: waiting}, func(ctx context.Context, each func(*api.LogChunk) error) error {
 		if start.IsZero() {
@@ -26,6 +27,16 @@ func Logs(ctx context.Context, options api.LogOptions, waiting func(error),
 		}
 		return open(ctx, read.rest(options, time.Since(start)), each)
 	}, func(chunk *api.LogChunk) error {
+		if options.Grep != "" && !chunk.Filtered && !chunk.Notice {
+			return api.Errorf(api.CodeConflict, "--grep needs orch %s on the leader: upgrade it with `orch cluster upgrade`, or pipe the output to grep", api.ThisRelease)
+		}
+		if chunk.Notice && chunk.TaskID == "" {
+			text := chunk.Task + " " + string(chunk.Data)
+			if announced[text] {
+				return nil
+			}
+			announced[text] = true
+		}
 		if read[chunk.TaskID] == nil {
 			read[chunk.TaskID] = &Position{}
 		}

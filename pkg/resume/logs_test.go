@@ -84,3 +84,20 @@ func TestTailWithinEqualTimes(t *testing.T) {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
+
+// A later attempt repeats no notice. It may reach a leader of 0.6.0, whose unfiltered lines must not pass.
+func TestLogsAfterAChangeOfLeader(t *testing.T) {
+	attempts, passed := 0, 0
+	open := func(_ context.Context, _ api.LogOptions, each func(*api.LogChunk) error) error {
+		_ = each(&api.LogChunk{Notice: true, Data: []byte("a node is down")}) // never fails
+		attempts++
+		if attempts == 1 {
+			return api.Errorf(api.CodeUnavailable, "no leader")
+		}
+		return each(&api.LogChunk{TaskID: "t", Data: []byte("any line")})
+	}
+	err := Logs(t.Context(), api.LogOptions{Grep: "error"}, nil, open, func(*api.LogChunk) error { passed++; return nil })
+	if api.CodeOf(err) != api.CodeConflict || passed != 1 {
+		t.Errorf("%d chunks have passed: %v", passed, err)
+	}
+}

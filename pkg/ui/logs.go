@@ -157,7 +157,7 @@ func (s *lineSplitter) add(chunk *api.LogChunk) error {
 	for part := range strings.Lines(string(chunk.Data)) {
 		line := s.begun[from]
 		if line == nil {
-			line = &api.LogChunk{Task: chunk.Task, TaskID: chunk.TaskID, Stderr: chunk.Stderr, Node: chunk.Node, At: chunk.At}
+			line = &api.LogChunk{Task: chunk.Task, TaskID: chunk.TaskID, Stderr: chunk.Stderr, Node: chunk.Node, At: chunk.At, Notice: chunk.Notice}
 			s.begun[from] = line
 		}
 		line.Data = append(line.Data, part[:min(len(part), maxLine+1-len(line.Data))]...)
@@ -197,8 +197,8 @@ func (s *lineSplitter) emit(line *api.LogChunk) {
 	}
 }
 
-// isNotice reports whether a manager has written a line, to say that output is missing. No search hides that.
-func isNotice(line *api.LogChunk) bool { return line.Stderr && line.At.IsZero() }
+// isNotice reports whether orch has written a line, to say that output is missing. No search hides that.
+func isNotice(line *api.LogChunk) bool { return line.Notice || (line.Stderr && line.At.IsZero()) }
 
 // searchFor returns a function that splits a text at the occurrences of search, in any case. It returns
 // nil for a text without one.

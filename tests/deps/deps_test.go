@@ -86,6 +86,8 @@ var rules = map[string]rule{
 	"internal/hostneeds": {pure: true},
 	// Words that one package writes and another branches on.
 	"internal/label": {pure: true},
+	// Nodes, the leader and the command line understand the same patterns.
+	"internal/logfilter": {pure: true, ours: []string{"pkg/api", "pkg/plain"}},
 	// Names the pages of the manual in messages.
 	"internal/manual": {pure: true},
 	// Translates to the types of Docker's API.
@@ -129,7 +131,7 @@ var rules = map[string]rule{
 	// The rest of the front door's part in the daemon.
 	"pkg/door/routing":   {pure: true, ours: []string{"pkg/api", "pkg/network"}},
 	"pkg/door/feed":      {ours: []string{"pkg/api", "pkg/door/routing", "pkg/rpc"}},
-	"pkg/door/accesslog": {pure: true, ours: []string{"pkg/api"}},
+	"pkg/door/accesslog": {pure: true, ours: []string{"pkg/api", "pkg/plain"}},
 	"pkg/door/metrics":   {ours: []string{"pkg/api", "pkg/plain"}, outside: []string{"github.com/prometheus/client_golang"}},
 	// The routes of a stack that is rolled back.
 	"pkg/door/pastroutes": {pure: true, ours: []string{"pkg/api", "pkg/find"}},
@@ -158,7 +160,7 @@ var rules = map[string]rule{
 
 	// Loops.
 	"pkg/acme":    {ours: []string{"pkg/api", "pkg/pki", "pkg/acme/certs"}, outside: []string{"github.com/mholt/acmez", "github.com/go-acme/lego", "github.com/miekg/dns"}},
-	"pkg/agent":   {ours: loop("pkg/internal/crash", "pkg/rpc")},
+	"pkg/agent":   {ours: loop("internal/logfilter", "pkg/internal/crash", "pkg/rpc")},
 	"pkg/control": {ours: loop("internal/label", "pkg/feature", "pkg/internal/audit", "pkg/rpc", "pkg/control/agents", "pkg/control/attach", "pkg/control/images", "pkg/control/internal/breakin", "pkg/control/members", "pkg/control/observe", "pkg/control/resources", "pkg/control/services", "pkg/control/settings")},
 	"pkg/leader":  {ours: loop("pkg/capacity", "pkg/internal/migration", "consensus", "consensus/store")},
 	"pkg/metrics": {ours: loop("pkg/atomicfile", "pkg/dataplane", "pkg/dns", "pkg/feature", "pkg/overview", "pkg/plain", "pkg/reboot", "consensus"), outside: []string{"github.com/prometheus/client_golang"}},
@@ -171,7 +173,7 @@ var rules = map[string]rule{
 	"pkg/control/attach":           {ours: feature()},
 	"pkg/control/images":           {ours: feature(), outside: []string{"github.com/docker/go-units"}},
 	"pkg/control/members":          {ours: feature("pkg/leader", "pkg/reboot")},
-	"pkg/control/observe":          {ours: feature("internal/label", "pkg/history", "pkg/internal/audit", "pkg/resume", "consensus/store")},
+	"pkg/control/observe":          {ours: feature("internal/label", "internal/logfilter", "pkg/door/accesslog", "pkg/history", "pkg/internal/audit", "pkg/resume", "consensus/store")},
 	"pkg/control/resources":        {ours: feature()},
 	"pkg/control/services":         {ours: feature("pkg/control/images", "pkg/control/internal/pace", "pkg/overview", "pkg/reboot"), outside: []string{"github.com/docker/go-units"}},
 	"pkg/control/settings":         {ours: feature("pkg/backup", "pkg/leader", "pkg/seal")},
@@ -239,7 +241,7 @@ var rules = map[string]rule{
 	"cmd/orch/internal/contextcmd": {ours: append(commandLine("cli", "contexts", "remote", "table"), "pkg/api", "pkg/input"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/doctorcmd":  {ours: append(commandLine("cli", "riskcmd", "table", "terminal", "top"), "pkg/api", "pkg/doctor", "pkg/overview", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/eventscmd":  {ours: append(commandLine("cli", "cliflag", "filter", "retry", "table", "templates"), "pkg/api", "pkg/dockerview", "pkg/resume", "pkg/rpc"), outside: []string{"github.com/spf13"}},
-	"cmd/orch/internal/httpcmd":    {ours: append(commandLine("cli", "cliflag", "filter", "fit", "table", "templates"), "pkg/api", "pkg/overview", "pkg/plain"), outside: []string{"github.com/spf13"}},
+	"cmd/orch/internal/httpcmd":    {ours: append(commandLine("cli", "cliflag", "filter", "fit", "table", "templates"), "pkg/api", "pkg/door/accesslog", "pkg/overview", "pkg/plain", "pkg/resume", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/imagecmd":   {ours: append(commandLine("cli", "humanize", "table"), "pkg/api", "pkg/overview"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/inspectcmd": {ours: append(commandLine("cli", "inspect", "networkcmd", "nodecmd", "secretcmd", "servicecmd", "taskcmd"), "pkg/api", "pkg/dockerview", "pkg/overview"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/jobcmd":     {ours: append(commandLine("cli", "filter", "fit", "humanize", "logs", "retry", "table"), "pkg/api", "pkg/overview", "pkg/rpc"), outside: []string{"github.com/spf13"}},
@@ -275,7 +277,7 @@ var rules = map[string]rule{
 	"cmd/orch/internal/humanize":   {ours: append(commandLine(), "pkg/overview", "pkg/plain"), outside: []string{"github.com/docker/go-units"}},
 	"cmd/orch/internal/inspect":    {ours: append(commandLine("cli", "templates"), "pkg/api"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/lists":      {pure: true},
-	"cmd/orch/internal/logs":       {ours: append(commandLine("cli", "cliflag", "retry", "terminal"), "pkg/api", "pkg/plain", "pkg/resume", "pkg/rpc"), outside: []string{"github.com/spf13"}},
+	"cmd/orch/internal/logs":       {ours: append(commandLine("cli", "cliflag", "retry", "terminal"), "internal/logfilter", "pkg/api", "pkg/plain", "pkg/resume", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/packages":   {ours: append(commandLine("remote"), "internal/manual")},
 	"cmd/orch/internal/plans":      {ours: append(commandLine("cli", "humanize"), "pkg/api", "pkg/change", "pkg/overview", "pkg/rpc"), outside: []string{"github.com/spf13"}},
 	"cmd/orch/internal/remote":     {ours: []string{"pkg/plain"}, outside: []string{"golang.org/x/term"}},

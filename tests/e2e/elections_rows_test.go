@@ -89,7 +89,7 @@ var exemptFromElections = map[string][]string{
 	"TestFollow has it": {"logs", "service logs", "stack logs", "events", "exec", "port-forward", "ui"},
 	"it changes nothing; its calls are repeated like all reads": {
 		"ps", "stack ls", "stack ps", "stack services", "stack history", "stack diff", "service ls", "service inspect", "service ps", "job ls", "job history",
-		"job logs", "http ls", "address ls", "network ls", "network inspect", "volume ls", "volume inspect", "volume backups", "volume store ls",
+		"job logs", "http ls", "http paths", "address ls", "network ls", "network inspect", "volume ls", "volume inspect", "volume backups", "volume store ls",
 		"volume store key", "secret ls", "secret inspect", "config ls", "config inspect", "info", "node ls", "node inspect", "node ps",
 		"cluster inspect", "user ls", "top", "why", "inspect", "notify ls", "doctor", "risks", "net ",
 	},

@@ -5,8 +5,10 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/orch-dev/orch/internal/logfilter"
 	"github.com/orch-dev/orch/pkg/agent"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/door/accesslog"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
@@ -15,7 +17,7 @@ const diskSize = 100 << 30
 // serve adds the procedures that pkg/node answers in the product.
 func (d *daemon) serve() {
 	agent.ServeImages(d.mux, func(context.Context) (agent.ImageStore, error) { return imageStore{engineClient{d}}, nil }, d.clock.Now)
-	agent.ServeOutput(d.mux, engineClient{d})
+	agent.ServeOutput(d.mux, engineClient{d}, logfilter.Filter{Requests: accesslog.Matcher}, func(*api.KeptLogsRequest) *api.KeptLogs { return &api.KeptLogs{} })
 	agent.ServeAttach(d.mux, func() (agent.Access, error) { return access{engineClient: engineClient{d}}, nil })
 	agent.ServePaths(d.mux, func(string) agent.PathKind { return agent.FilledDirectory }, nil)
 	agent.ServeListeners(d.mux, func() (*api.Listeners, error) { return &api.Listeners{}, nil })

@@ -27,18 +27,22 @@ const (
 // logs streams the output of tasks in the order of its times. Each chunk names its task and node. A task
 // whose output cannot be read is reported in the stream, which continues. With Follow, the stream
 // includes later tasks, continues a task's output when its node is back, and ends when none may follow.
-func (s *Server) logs(ctx context.Context, subject logSubject, options api.LogOptions, send func(*api.LogChunk) error) error {
+// The tasks of kept are read too, and its notices come first.
+func (s *Server) logs(ctx context.Context, subject logSubject, kept *keptLogs, options api.LogOptions, send func(*api.LogChunk) error) error {
+	if err := kept.announce(send); err != nil {
+		return err
+	}
 	if rpc.ReadIn(ctx) != api.ReadStale {
 		led, cancel := s.UntilCutOff(ctx)
 		defer cancel()
 		ctx = led
 	}
 	g, reading := errgroup.WithContext(ctx)
-	out := &joined{Server: s, g: g, start: s.Now(), begun: make(map[api.TaskID]bool), idle: make(chan struct{}, 1), order: newLogOrder(send)}
+	out := &joined{Server: s, g: g, start: s.Now(), kept: kept.tasks, begun: make(map[api.TaskID]bool), idle: make(chan struct{}, 1), order: newLogOrder(send)}
 	defer out.order.timer.Stop()
 	if r := options.Resume; r != nil {
 		out.resume, out.start = r, out.start.Add(-r.Elapsed)
-		options.Resume, options.Tail, options.Since = nil, r.Tail, r.Since
+		options.Resume = nil
 	}
 	out.run(reading, subject, options)
 	if err := g.Wait(); err != nil || ctx.Err() == nil {
@@ -56,6 +60,7 @@ type joined struct {
 	g      *errgroup.Group
 	start  time.Time      // of the caller's first request
 	resume *api.LogResume // nil: this is the first request
+	kept   []*api.Task    // see forgotten
 	begun  map[api.TaskID]bool
 	order  *logOrder
 	idle   chan struct{} // wakes run when a reader has ended
@@ -71,6 +76,7 @@ type source struct {
 	node       *api.Node // nil if it was removed
 	name, host string
 	last       bool // of its slot
+	forgotten  bool // only its node knows the task
 	options    api.LogOptions
 	position   resume.Position
 	again      bool      // this is not the first attempt to read it
@@ -124,15 +130,11 @@ func (j *joined) add(ctx context.Context, snap *api.Snapshot, wants func(*api.Ta
 		}
 		j.begun[id] = true
 		if ended := t.Status.State.Terminal(); !ended || !t.Status.At.Before(options.Since) {
-			from := &source{task: t, node: snap.Nodes[t.NodeID], name: snap.TaskName(t), host: find.Hostname(snap, t.NodeID), options: options}
-			if j.resume != nil {
-				from.continueAt(j.resume.Tasks[id])
-			}
 			of := slot{t.ServiceID, t.SlotKey()}
-			slots[of] = append(slots[of], from)
+			slots[of] = append(slots[of], j.newSource(snap, t, options))
 		}
 	}
-	var groups [][]*source
+	groups := j.forgotten(snap, options)
 	for _, tasks := range slots {
 		slices.SortFunc(tasks, func(a, b *source) int { return a.task.CompareAge(b.task) })
 		tasks[len(tasks)-1].last = true
@@ -155,6 +157,14 @@ func (j *joined) add(ctx context.Context, snap *api.Snapshot, wants func(*api.Ta
 	for i, tasks := range groups { // after all have joined
 		j.startReader(ctx, feeds[i], tasks...)
 	}
+}
+
+func (j *joined) newSource(snap *api.Snapshot, t *api.Task, options api.LogOptions) *source {
+	from := &source{task: t, node: snap.Nodes[t.NodeID], name: snap.TaskName(t), host: find.Hostname(snap, t.NodeID), options: options}
+	if j.resume != nil {
+		from.continueAt(j.resume.Tasks[t.ID])
+	}
+	return from
 }
 
 // ended reports whether the task writes no more output. An orphaned task may still run.
@@ -199,10 +209,15 @@ func (j *joined) startReader(ctx context.Context, feed *logFeed, tasks ...*sourc
 		defer j.readerEnded()
 		defer feed.caughtUp()
 		for _, from := range tasks {
-			if err := j.read(ctx, from, feed); err != nil && ctx.Err() == nil {
-				if err := j.report(from, feed, err); err != nil {
-					return err
-				}
+			failure := j.read(ctx, from, feed)
+			if failure == nil || ctx.Err() != nil {
+				continue
+			}
+			if err := j.report(from, feed, failure); err != nil {
+				return err
+			}
+			if from.forgotten && isSilence(failure) { // the other tasks are on the same node
+				break
 			}
 		}
 		return nil
@@ -232,7 +247,7 @@ func (j *joined) read(ctx context.Context, from *source, feed *logFeed) error {
 	}
 	var newest time.Time
 	if options.Follow { // the stream does not say where the past ends
-		err := j.taskLogs(ctx, from, api.LogOptions{Tail: 1, Since: options.Since, Access: options.Access}, func(chunk *api.LogChunk) error {
+		err := j.taskLogs(ctx, from, api.LogOptions{Tail: 1, Since: options.Since, Access: options.Access, Grep: options.Grep, Details: options.Details}, func(chunk *api.LogChunk) error {
 			newest = chunk.At
 			return nil
 		})
@@ -275,18 +290,18 @@ func (j *joined) replaceTail(ctx context.Context, from *source) error {
 // report tells the caller why a task's output cannot be read. Missing output is reported only for the last task
 // of a slot. With Follow, a node that does not answer is reported once, and tried again.
 func (j *joined) report(from *source, feed *logFeed, err error) error {
-	text := fmt.Sprintf("cannot read the output: %v", err)
+	text := fmt.Sprintf("cannot read the output on node %s: %v", from.host, err)
 	if api.CodeOf(err) == api.CodeNotFound {
 		if text = "no output is left"; !from.last {
 			return nil
 		}
 	}
 	var at time.Time
-	if status := from.task.Status; from.task.HasEnded() {
+	if status := from.task.Status; from.task.HasEnded() && !from.forgotten {
 		text += "; the task ended: " + cmp.Or(status.Message, string(status.State))
 		at = status.At
 	}
-	if answer, answered := errors.AsType[*api.Error](err); from.options.Follow && (!answered || answer.Code == api.CodeUnavailable) {
+	if from.options.Follow && isSilence(err) {
 		defer j.lose(from)
 		if !from.lostAt.IsZero() {
 			return nil
@@ -294,7 +309,13 @@ func (j *joined) report(from *source, feed *logFeed, err error) error {
 		from.lostAt, at = j.Now(), time.Time{} // a time would move the caller's position
 		text = "node " + from.host + " does not answer; the output continues when it is back"
 	}
-	return feed.say(from.sign(&api.LogChunk{Stderr: true, At: at, Data: []byte(text + "\n")}))
+	return feed.say(from.sign(&api.LogChunk{Stderr: true, Notice: true, At: at, Data: []byte(text + "\n")}))
+}
+
+// isSilence reports whether an error means that a node does not answer at the moment.
+func isSilence(err error) bool {
+	answer, answered := errors.AsType[*api.Error](err)
+	return !answered || answer.Code == api.CodeUnavailable
 }
 
 func (j *joined) lose(from *source) {
@@ -309,7 +330,10 @@ func (from *source) sign(chunk *api.LogChunk) *api.LogChunk {
 	return chunk
 }
 
-// taskLogs sends the output that a task's node has kept.
+// errUnfiltered means that a node has ignored api.LogOptions.Grep.
+var errUnfiltered = errors.New("the node does not filter")
+
+// taskLogs sends the output that a task's node has kept. It filters for a node of 0.6.0.
 func (s *Server) taskLogs(ctx context.Context, from *source, options api.LogOptions, send func(*api.LogChunk) error) error {
 	switch {
 	case from.node == nil:
@@ -317,5 +341,17 @@ func (s *Server) taskLogs(ctx context.Context, from *source, options api.LogOpti
 	case from.node.State == api.NodeDown:
 		return errors.New("the node is down")
 	}
-	return rpc.Follow(ctx, s.Peers.Node(from.node), api.CallTaskLogs, &api.TaskLogsRequest{Task: from.task.ID, Options: options}, send)
+	ask := func(ctx context.Context, options api.LogOptions, send func(*api.LogChunk) error) error {
+		return rpc.Follow(ctx, s.Peers.Node(from.node), api.CallTaskLogs, &api.TaskLogsRequest{Task: from.task.ID, Options: options}, send)
+	}
+	err := ask(ctx, options, func(chunk *api.LogChunk) error {
+		if options.Grep != "" && !chunk.Filtered { // the first chunk shows that
+			return errUnfiltered
+		}
+		return send(chunk)
+	})
+	if errors.Is(err, errUnfiltered) {
+		return logFilter.Read(ctx, ask, options, send)
+	}
+	return err
 }

@@ -1,13 +1,19 @@
 package observe
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/logfilter"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/door/accesslog"
 	"github.com/orch-dev/orch/pkg/find"
 )
+
+// logFilter does the work of nodes that do not filter.
+var logFilter = logfilter.Filter{Requests: accesslog.Matcher}
 
 // logSubject selects tasks whose output is read. The second result reports whether later tasks may
 // follow.
@@ -16,22 +22,52 @@ type logSubject func(snap *api.Snapshot) (wants func(*api.Task) bool, more bool)
 // ServiceLogs streams the output of a service's tasks, or of one task, including tasks that have
 // ended.
 func (s *Server) ServiceLogs(ctx context.Context, req *api.ServiceLogsRequest, send func(*api.LogChunk) error) error {
-	if req.Access {
-		return s.accessLogs(ctx, req, send)
-	}
-	subject, err := serviceOrTask(s.Replica.Snapshot(), req.Service)
+	options, err := checkedOptions(req.Options)
 	if err != nil {
 		return err
 	}
-	return s.logs(ctx, subject, req.Options, send)
+	if req.Access {
+		return s.accessLogs(ctx, req.Service, options, send)
+	}
+	svc, task, err := find.Either(s.Replica.Snapshot(), req.Service)
+	switch {
+	case api.CodeOf(err) == api.CodeNotFound:
+		return api.Errorf(api.CodeNotFound, "%v. `orch stack logs STACK` also has the output of older tasks and removed services", err)
+	case err != nil:
+		return err
+	case svc != nil:
+		return s.logs(ctx, tasksOfService(svc.ID), s.keptOf(ctx, svc.Stack, svc.Spec.Name, options), options, send)
+	case strings.HasPrefix(string(task.ID), req.Service):
+		return s.logs(ctx, oneTask(task.ID), &keptLogs{}, options, send)
+	}
+	kept := s.keptOf(ctx, task.Stack, task.ServiceName, options)
+	kept.tasks = slices.DeleteFunc(kept.tasks, func(t *api.Task) bool { return t.SlotKey() != task.SlotKey() })
+	return s.logs(ctx, tasksOfSlot(task), kept, options, send)
+}
+
+// checkedOptions refuses a bad pattern. It returns the options with Tail and Since of the caller's first request.
+func checkedOptions(options api.LogOptions) (api.LogOptions, error) {
+	if r := options.Resume; r != nil {
+		options.Tail, options.Since = r.Tail, r.Since
+	}
+	_, err := logfilter.Compile(options.Grep)
+	return options, err
+}
+
+// keptOf returns the kept logs of a service that a query needs.
+func (s *Server) keptOf(ctx context.Context, stack, service string, options api.LogOptions) *keptLogs {
+	if wantsOnlyTheEnd(options) {
+		return &keptLogs{}
+	}
+	return s.askKept(ctx, stack, []string{service}, options)
 }
 
 // accessLogs streams the requests to a service that the front doors of all nodes have logged.
-func (s *Server) accessLogs(ctx context.Context, req *api.ServiceLogsRequest, send func(*api.LogChunk) error) error {
+func (s *Server) accessLogs(ctx context.Context, ref string, options api.LogOptions, send func(*api.LogChunk) error) error {
 	snap := s.Replica.Snapshot()
-	svc, err := find.ServiceNamed(snap, req.Service)
+	svc, err := find.ServiceNamed(snap, ref)
 	if err == nil && svc == nil {
-		svc, err = find.Service(snap, req.Service)
+		svc, err = find.Service(snap, ref)
 	}
 	if err != nil {
 		return err
@@ -40,8 +76,22 @@ func (s *Server) accessLogs(ctx context.Context, req *api.ServiceLogsRequest, se
 	if door == nil || len(svc.Spec.HTTP) == 0 {
 		return api.Errorf(api.CodeConflict, "service %s has no host name, so the front door has no log of it: `orch http ls` lists those that have one", svc.Spec.Name)
 	}
-	req.Options.Access = svc.Spec.Name
-	return s.logs(ctx, tasksOfService(door.ID), req.Options, send)
+	options.Access = svc.Spec.Name
+	return s.logs(ctx, tasksOfService(door.ID), s.keptOf(ctx, door.Stack, door.Spec.Name, options), options, func(chunk *api.LogChunk) error {
+		if hasLostItsName(s.Replica.Snapshot(), svc) {
+			return api.Errorf(api.CodeNotFound, "service %s was removed, and another stack has its name now", svc.Spec.Name)
+		}
+		return send(chunk)
+	})
+}
+
+// hasLostItsName reports whether a service of another stack has the name. The access log knows only names.
+func hasLostItsName(snap *api.Snapshot, svc *api.Service) bool {
+	if snap.Services[svc.ID] != nil {
+		return false
+	}
+	next := snap.ServiceByName(svc.Spec.Name)
+	return next != nil && next.Stack != svc.Stack
 }
 
 func tasksOfService(id api.ServiceID) logSubject {
@@ -50,29 +100,31 @@ func tasksOfService(id api.ServiceID) logSubject {
 	}
 }
 
-// serviceOrTask finds a service, a slot by the name of its task, or a task by its ID.
-func serviceOrTask(snap *api.Snapshot, ref string) (logSubject, error) {
-	svc, task, err := find.Either(snap, ref)
-	switch {
-	case err != nil:
-		return nil, err
-	case svc != nil:
-		return tasksOfService(svc.ID), nil
-	case strings.HasPrefix(string(task.ID), ref):
-		return func(*api.Snapshot) (func(*api.Task) bool, bool) {
-			return func(t *api.Task) bool { return t.ID == task.ID }, false
-		}, nil
-	}
+// tasksOfSlot selects the tasks that have the slot of task.
+func tasksOfSlot(task *api.Task) logSubject {
 	return func(snap *api.Snapshot) (func(*api.Task) bool, bool) {
 		return func(t *api.Task) bool { return t.ServiceID == task.ServiceID && t.SlotKey() == task.SlotKey() }, snap.Services[task.ServiceID] != nil
-	}, nil
+	}
 }
 
-// StackLogs streams the output of a stack's tasks, as ServiceLogs does for one service. With Follow, it
-// includes services that are deployed later.
+func oneTask(id api.TaskID) logSubject {
+	return func(*api.Snapshot) (func(*api.Task) bool, bool) {
+		return func(t *api.Task) bool { return t.ID == id }, false
+	}
+}
+
+// StackLogs streams the output of a stack's tasks, as ServiceLogs does for one service. It includes removed
+// services, and with Follow those that are deployed later.
 func (s *Server) StackLogs(ctx context.Context, req *api.StackLogsRequest, send func(*api.LogChunk) error) error {
 	if len(req.Services) > api.MaxNames {
 		return api.Errorf(api.CodeInvalid, "%d names are too many: give at most %d", len(req.Services), api.MaxNames)
+	}
+	options, err := checkedOptions(req.Options)
+	if err != nil {
+		return err
+	}
+	if req.Stack == "" {
+		return find.NoStack(req.Stack)
 	}
 	var names []string // full names
 	for _, name := range req.Services {
@@ -84,14 +136,12 @@ func (s *Server) StackLogs(ctx context.Context, req *api.StackLogsRequest, send 
 	wanted := func(svc *api.Service) bool {
 		return svc != nil && svc.Stack == req.Stack && (len(names) == 0 || slices.Contains(names, svc.Spec.Name))
 	}
-	snap := s.Replica.Snapshot()
-	if req.Stack == "" || len(find.Services(snap, req.Stack)) == 0 {
-		return find.NoStack(req.Stack)
+	snap, kept := s.Replica.Snapshot(), &keptLogs{}
+	if !wantsOnlyTheEnd(options) || unknownName(snap, kept, req.Stack, names) != nil {
+		kept = s.askKept(ctx, req.Stack, names, options)
 	}
-	for _, name := range names {
-		if snap.ServiceByName(name) == nil {
-			return api.Errorf(api.CodeNotFound, "no service is called %q (see `orch stack services %s`)", name, req.Stack)
-		}
+	if err := unknownName(snap, kept, req.Stack, names); err != nil {
+		return cmp.Or(kept.announce(send), err)
 	}
 	return s.logs(ctx, func(snap *api.Snapshot) (func(*api.Task) bool, bool) {
 		for _, svc := range snap.Services {
@@ -100,5 +150,18 @@ func (s *Server) StackLogs(ctx context.Context, req *api.StackLogsRequest, send 
 			}
 		}
 		return func(*api.Task) bool { return false }, false
-	}, req.Options, send)
+	}, kept, options, send)
+}
+
+// unknownName returns an error if neither the state nor a node knows the stack, or one of its named services.
+func unknownName(snap *api.Snapshot, kept *keptLogs, stack string, services []string) error {
+	if len(find.Services(snap, stack)) == 0 && !kept.knows("") {
+		return find.NoStack(stack)
+	}
+	for _, name := range services {
+		if svc := snap.ServiceByName(name); (svc == nil || svc.Stack != stack) && !kept.knows(name) {
+			return api.Errorf(api.CodeNotFound, "no service is called %q (see `orch stack services %s`)", name, stack)
+		}
+	}
+	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -290,5 +291,18 @@ func TestRefusalNamesTheGrants(t *testing.T) {
 an admin can grant that: orch user update ci --grant-add 'path=/srv/it'\''s' --grant-add path=/etc --grant-add port=22`
 	if diff := cmp.Diff(want, j.err().Error()); diff != "" {
 		t.Error(diff)
+	}
+}
+
+// The access log names only the service, and another stack may have had that name before.
+func TestAccessLogBeginsWithTheService(t *testing.T) {
+	j, created, later := judgeWith(), time.Unix(100, 0), time.Unix(200, 0)
+	j.snap.Services["shop_web"].CreatedAt = created
+	req := &api.ServiceLogsRequest{Service: "web", Access: true}
+	req.Options.Resume = &api.LogResume{Tasks: map[api.TaskID]time.Time{"a": {}, "b": later}}
+	j.serviceLogs(req)
+	want := api.LogOptions{Since: created, Resume: &api.LogResume{Since: created, Tasks: map[api.TaskID]time.Time{"a": created, "b": later}}}
+	if diff := cmp.Diff(want, req.Options); diff != "" || j.err() != nil {
+		t.Errorf("%v (-want +got):\n%s", j.err(), diff)
 	}
 }

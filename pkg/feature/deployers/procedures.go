@@ -55,7 +55,7 @@ func init() {
 func allowReads() {
 	stream(api.CallWatchStack, (*judge).watchStack, (*judge).stackStatus)
 	stream(api.CallStackLogs, func(j *judge, req *api.StackLogsRequest) { j.stack(req.Stack) }, harmless)
-	stream(api.CallServiceLogs, func(j *judge, req *api.ServiceLogsRequest) { j.serviceOrTask(&req.Service) }, harmless)
+	stream(api.CallServiceLogs, (*judge).serviceLogs, harmless)
 	stream(api.CallEvents, harmless, func(j *judge, res *api.Events) {
 		keep(&res.Events, func(e api.ClusterEvent) bool { return j.owns(e.Stack) })
 	})

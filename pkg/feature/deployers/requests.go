@@ -261,6 +261,31 @@ func (j *judge) tasks(req *api.TasksRequest) {
 	}
 }
 
+// serviceLogs limits the access log to the service's own time. That log knows only names, and another stack may have
+// had the name before.
+func (j *judge) serviceLogs(req *api.ServiceLogsRequest) {
+	svc, task := j.serviceOrTask(&req.Service)
+	if !req.Access {
+		return
+	}
+	if task != nil {
+		j.found(api.Errorf(api.CodeNotFound, "%s is a task, and requests are logged for each service: name %s", req.Service, task.ServiceName))
+	}
+	if svc == nil {
+		return
+	}
+	limited := func(since time.Time) time.Time {
+		return slices.MaxFunc([]time.Time{since, svc.CreatedAt}, time.Time.Compare)
+	}
+	req.Options.Since = limited(req.Options.Since)
+	if resume := req.Options.Resume; resume != nil {
+		resume.Since = limited(resume.Since)
+		for task, since := range resume.Tasks {
+			resume.Tasks[task] = limited(since)
+		}
+	}
+}
+
 func (j *judge) why(req *api.WhyRequest) {
 	if _, task := j.serviceOrTask(&req.Name); task != nil {
 		req.Name = string(task.ID) // a node may have the task's name

@@ -21,7 +21,7 @@ func NewCommand(c *cli.Daemon) *cobra.Command {
 with x-orch.http. The front door answers for all of them, at ports 80 and 443 of every node, unless
 the label entrance selects some. It is the service orch-http, which exists as long as a service has
 a host name.`,
-		newListCommand(c), newRetryCommand(c), newRenewCommand(c))
+		newListCommand(c), newPathsCommand(c), newRetryCommand(c), newRenewCommand(c))
 }
 
 // Apply adds the front door's settings that are on the command line to the request of `orch cluster update`.

@@ -16,13 +16,15 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cliflag"
 	"github.com/orch-dev/orch/cmd/orch/internal/retry"
 	"github.com/orch-dev/orch/cmd/orch/internal/terminal"
+	"github.com/orch-dev/orch/internal/logfilter"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/resume"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
 // Help is the part of the help text that the logs commands share.
-const Help = `Lines are in the order of their times, by the clocks of the nodes; new lines appear as they arrive.
+const Help = `Nodes keep the output of ended tasks for seven days. Standard error says if output is missing.
+Lines are in the order of their times, by the clocks of the nodes; new lines appear as they arrive.
 Colours are kept. Other control characters could act on your terminal and are escaped.`
 
 // Flags are the flags of commands that print logs.
@@ -46,6 +48,7 @@ func (l *Flags) Define(cmd *cobra.Command) {
 	f.VarP(cliflag.Text("int", "0", l.setTail), "tail", "n", "`number` of lines to show from the end of each task's logs (0 or all: all)")
 	f.Var(cliflag.Text("duration", "0s", func(text string) error { l.since = text; return nil }), "since", "show logs since a `time`, or of this last period, for example 10m")
 	f.Var(cliflag.Text("duration", "0s", func(text string) error { l.until = text; return nil }), "until", "show logs before a `time`, or before this last period")
+	f.StringVar(&l.options.Grep, "grep", "", "show only the lines that match a regular `expression`; (?i) at its start ignores case. --tail counts these lines")
 	f.BoolVarP(&l.options.Timestamps, "timestamps", "t", false, "show timestamps")
 	f.BoolVar(&l.options.Details, "details", false, "show the labels and variables that the logging options add")
 	f.BoolVar(&l.raw, "raw", false, "print only what the tasks wrote, with all control characters")
@@ -90,6 +93,9 @@ func Print[Req any](cmd *cobra.Command, c *cli.Daemon, l *Flags, call api.Stream
 	}
 	if l.options.Follow && !until.IsZero() {
 		return errors.New("--follow and --until exclude each other: new lines come after that time")
+	}
+	if _, err := logfilter.Compile(l.options.Grep); err != nil {
+		return err
 	}
 	client, err := c.Client()
 	if err != nil {

@@ -20,6 +20,7 @@ as blog_web.1 means all tasks of this replica.
 ` + logs.Help,
 		Example: `  orch service logs --follow --tail 20 blog_web
   orch service logs --since 2026-01-31T13:30 --until 2026-01-31T14:00 blog_web
+  orch service logs --since 12h --grep '(?i)error|panic' blog_web
   orch service logs --access --follow blog_web    # requests to its host names`,
 		Args: cli.ExactArgs(1, "the name or ID of a service or task"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {

@@ -13,7 +13,7 @@ func newLogsCommand(c *cli.Daemon) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "logs STACK [SERVICE...]",
 		Short: "Fetch the logs of a stack",
-		Long: `Fetch the logs of a stack, or of some of its services, including those of tasks that have ended.
+		Long: `Fetch the logs of a stack, or of some of its services, also of ended tasks and removed services.
 
 ` + logs.Help,
 		Example: `  orch stack logs --follow --tail 20 blog

@@ -30,7 +30,7 @@ func serveLogs(t *testing.T, asked *api.StackLogsRequest) (host string) {
 			{Task: "blog_web.1", TaskID: "new", Data: []byte(stamp + "again\n")}, // during an update
 			{Task: "blog_web.1", TaskID: "abc", Data: []byte(stamp + "two\n")},
 		} {
-			chunk.Node, chunk.At = "n1", at
+			chunk.Node, chunk.At, chunk.Filtered = "n1", at, true
 			if err := send(&chunk); err != nil {
 				return err
 			}
@@ -99,6 +99,8 @@ func TestLogFlags(t *testing.T) {
 		{flags: "--tail 5 --details -f", want: api.LogOptions{Tail: 5, Details: true, Follow: true}},
 		{flags: "--since 2026-01-02T03:04:05Z --until 1767323046", want: api.LogOptions{
 			Since: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), Until: time.Date(2026, 1, 2, 3, 4, 6, 0, time.UTC)}},
+		{flags: "--grep a|b", want: api.LogOptions{Grep: "a|b"}},
+		{flags: "--grep (a", fails: "missing closing )"},
 		{flags: "--tail -1", fails: "a number of lines, or all"},
 		{flags: "--tail many", fails: "a number of lines, or all"},
 		{flags: "--since -1m", fails: "negative"},

@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// cutMark is an empty file in a log whose beginning Trim has removed.
+// cutMark is an empty file in a log whose beginning is gone.
 const cutMark = "cut"
 
 // leastRest is the smallest rest of a log that Trim leaves, in bytes.
@@ -95,7 +95,7 @@ func Trim(dir string, limit int64) error {
 	if Size(dir) <= limit {
 		return nil
 	}
-	if limit < leastRest || os.WriteFile(filepath.Join(dir, cutMark), nil, 0o600) != nil { // the disk may be full
+	if limit < leastRest || MarkCut(dir) != nil { // the disk may be full
 		return os.RemoveAll(dir)
 	}
 	for _, f := range list(dir) {

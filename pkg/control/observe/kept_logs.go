@@ -1,0 +1,128 @@
+package observe
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/feature"
+	"github.com/orch-dev/orch/pkg/find"
+)
+
+// keptLogs is what the nodes have of ended tasks. The state has forgotten most of these tasks.
+type keptLogs struct {
+	tasks   []*api.Task        // with only the fields that a node knows
+	gone    map[string]goneLog // by service: the latest output that a node has removed
+	unknown []*api.LogChunk    // a notice for each node that has not answered
+}
+
+type goneLog struct {
+	ended time.Time
+	host  string
+}
+
+// wantsOnlyTheEnd reports whether a query is only for the latest lines. It then gets no forgotten task: Tail counts for
+// each task, and there may be thousands.
+func wantsOnlyTheEnd(options api.LogOptions) bool {
+	return options.Tail > 0 && options.Since.IsZero() && options.Until.IsZero() && options.Grep == ""
+}
+
+// askKept asks all nodes for the kept logs of a stack, or of some of its services.
+func (s *Server) askKept(ctx context.Context, stack string, services []string, options api.LogOptions) *keptLogs {
+	kept := &keptLogs{gone: make(map[string]goneLog)}
+	subject := stack
+	if len(services) == 1 {
+		subject = services[0]
+	}
+	lacks := func(host, why string) {
+		kept.unknown = append(kept.unknown, notice(subject, host, fmt.Sprintf("older output may be missing: node %s %s", host, why)))
+	}
+	var asked []*api.Node
+	for _, node := range find.Nodes(s.Replica.Snapshot()) {
+		switch {
+		case node.State == api.NodeDown:
+			lacks(node.Hostname, "is down")
+		case node.Info.Speaks() < api.ThisProtocol:
+			lacks(node.Hostname, "runs orch "+api.OldestRelease+", which keeps only the last five tasks of a replica")
+		default:
+			asked = append(asked, node)
+		}
+	}
+	req := &api.KeptLogsRequest{Stack: stack, Services: services, Since: options.Since, Until: options.Until}
+	for _, a := range feature.AskNodes(ctx, s.Manager, api.CallKeptLogs, asked, req, orderPatience).Nodes {
+		if a.Answer == nil {
+			lacks(a.Hostname, a.Error)
+			continue
+		}
+		for _, log := range a.Answer.Logs {
+			kept.tasks = append(kept.tasks, &api.Task{
+				ID: log.Task, ServiceName: log.Service, Slot: log.Slot, NodeID: a.Node, CreatedAt: log.Started,
+				Status: api.TaskStatus{State: api.TaskShutdown},
+			})
+		}
+		for _, log := range a.Answer.Gone {
+			if log.Ended.After(kept.gone[log.Service].ended) {
+				kept.gone[log.Service] = goneLog{log.Ended, a.Hostname}
+			}
+		}
+	}
+	return kept
+}
+
+// knows reports whether a node has or had output of a service. The empty name stands for any service.
+func (k *keptLogs) knows(service string) bool {
+	if service == "" {
+		return len(k.tasks) > 0 || len(k.gone) > 0
+	}
+	_, had := k.gone[service]
+	return had || slices.ContainsFunc(k.tasks, func(t *api.Task) bool { return t.ServiceName == service })
+}
+
+// announce tells the caller which output the answer lacks.
+func (k *keptLogs) announce(send func(*api.LogChunk) error) error {
+	notices := slices.Clone(k.unknown)
+	for _, service := range api.SortedKeys(k.gone) {
+		gone := k.gone[service]
+		notices = append(notices, notice(service, gone.host, fmt.Sprintf(
+			"older output is gone: that of some tasks which ended up to %s. Nodes keep it for %d days, within their limits",
+			gone.ended.UTC().Format(time.RFC3339), api.KeptLogDays)))
+	}
+	for _, chunk := range notices {
+		if err := send(chunk); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// notice returns a message about a service or a stack.
+func notice(subject, host, text string) *api.LogChunk {
+	return &api.LogChunk{Task: subject, Node: host, Stderr: true, Notice: true, Data: []byte("orch: " + text + "\n")}
+}
+
+// forgotten returns the kept tasks that no reader has yet: a list for each slot and node, the oldest task first.
+func (j *joined) forgotten(snap *api.Snapshot, options api.LogOptions) [][]*source {
+	type place struct {
+		name string
+		node api.NodeID
+	}
+	options.Follow = false
+	slots := make(map[place][]*source)
+	slices.SortFunc(j.kept, (*api.Task).CompareAge)
+	for _, t := range j.kept {
+		if j.begun[t.ID] {
+			continue
+		}
+		j.begun[t.ID] = true
+		from := j.newSource(snap, t, options)
+		from.forgotten = true
+		at := place{from.name, t.NodeID}
+		slots[at] = append(slots[at], from)
+	}
+	j.kept = nil
+	return slices.SortedFunc(maps.Values(slots), func(a, b []*source) int { return cmp.Compare(a[0].name, b[0].name) })
+}
