@@ -18,6 +18,7 @@ import (
 	"github.com/orch-dev/orch/pkg/node/departure"
 	"github.com/orch-dev/orch/pkg/node/identity"
 	"github.com/orch-dev/orch/pkg/rpc"
+	"github.com/orch-dev/orch/pkg/wait"
 	"github.com/orch-dev/orch/pkg/wireguard"
 )
 
@@ -38,6 +39,10 @@ func (n *node) Dismiss(context.Context, *api.Empty) (*api.Empty, error) {
 	go func() {
 		ctx, cancel := context.WithTimeout(n.ctx, dismissLimit)
 		defer cancel()
+		wait.Poll(ctx, 100*time.Millisecond, func() bool { // a node that has just been demoted would ask for that again
+			_, err := n.manager()
+			return err != nil
+		})
 		err := n.leave(ctx, &api.LeaveRequest{}, func(*api.LeaveProgress) error { return nil }, func() { result <- nil })
 		if err != nil {
 			n.log.Error("cannot leave the cluster, as an admin has asked", "err", err)

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/orch-dev/orch/pkg/lab"
 )
@@ -56,8 +57,16 @@ func TestRetire(t *testing.T) {
 	d.do(t, []string{"1, quorum 1"}, "info")
 	d.do(t, nil, "service", "rm", "shop_files")
 
-	_, _ = laptop("node", "rm", "--drain", "n1", "--timeout", "1s") // stops at any step
-	must([]string{"n1 has left the cluster"}, "node", "rm", "--drain", "n1")
+	// Each run is interrupted a little later. The last interrupt may come after the removal.
+	for limit := 200 * time.Millisecond; ; limit += limit / 2 {
+		_, err := laptop("node", "rm", "--drain", "n1", "--timeout", limit.String())
+		if err == nil || strings.Contains(err.Error(), `no node is called "n1"`) {
+			break
+		}
+		if limit > patience || !strings.Contains(err.Error(), "timed out after") {
+			t.Fatal(err)
+		}
+	}
 	must([]string{"(1 managers)", "production"}, "cluster", "inspect")
 	d.awaitOutput(t, "none: run orch init", "info")
 
