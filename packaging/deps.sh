@@ -412,6 +412,8 @@ main() {
 		need_mongodb
 		need_root nginx nginx-light
 		need_root node nodejs
+		need_conda nodejs nodejs=22
+		need_compose
 		need_root rabbitmq rabbitmq-server python3-pika findutils
 		;;
 	tools)

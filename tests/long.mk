@@ -5,7 +5,7 @@ LONG_TEST = ORCH_TIER=long $(GO) test -vet=off
 
 .PHONY: test-nightly test-release list-parts test-model-faults test-raft test-faults test-data test-disk test-elections
 .PHONY: test-long test-race fuzz test-mirror-faults test-mirror-mistakes test-mirror-cluster test-mirror-cases
-.PHONY: test-absences test-guides test-install test-apps test-tools test-windows test-engines test-restics test-uutils test-kernels test-kernel
+.PHONY: test-absences test-guides test-install test-apps test-shop test-tools test-windows test-engines test-restics test-uutils test-kernels test-kernel
 .PHONY: test-mirror-gate test-hosts test-story test-small test-arm test-files
 
 ##@ Long tests, as two suites
@@ -100,7 +100,11 @@ test-install: deps ## orch from `go install`, outside a clone: it builds its pac
 test-apps: go ## WordPress with MariaDB, PostgreSQL, etcd, nginx and RabbitMQ: deployed, updated under load, restarted, and a node lost (root)
 	packaging/deps.sh apps
 	ORCH_APPS=1 $(LONG_TEST) ./tests/images -count=1 -timeout 15m -v
-	ORCH_APPS=1 $(LONG_TEST) ./tests/e2e -run '^TestApp[A-Z]' -count=1 -timeout 40m -v
+	ORCH_APPS=1 $(LONG_TEST) ./tests/e2e -run '^TestApp[A-Z]' -skip '^TestAppShop$$' -count=1 -timeout 40m -v
+
+test-shop: deps ## a month of examples/shop: 20 releases beside docker compose, a new password, staging, a retired machine (root)
+	packaging/deps.sh apps
+	ORCH_APPS=1 $(LONG_TEST) ./tests/e2e -run '^TestAppShop$$' -count=1 -timeout 40m -v
 	ORCH_APPS=1 $(LONG_TEST) ./pkg/feature/backups/work -run '^TestPresetMySQLFrom80To84$$' -count=1 -timeout 15m -v
 
 test-tools: go ## Ansible, OpenTofu and the other tools of Swarm, against orch and against a real Swarm; the cost of Traefik's polling; ufw, firewalld, CrowdSec and network managers (root)

@@ -11,7 +11,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [apps, tools]
+        part: [apps, shop, tools]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:

@@ -83,7 +83,9 @@ func asksNothing(t *testing.T, dir string, sources ...compose.Source) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	o, err := load(t.Context(), "shop", dir, sources, map[string]string{"DB_PASSWORD": "first-password"})
+	o, err := load(t.Context(), "shop", dir, sources, map[string]string{
+		"DB_PASSWORD": "first-password", "DB_ADMIN_PASSWORD": "another-password", "S3_URL": "https://s3.example.com/photos", "S3_KEY_ID": "id", "S3_SECRET": "a-secret",
+	})
 	if err != nil || o.project == nil {
 		t.Errorf("%s is refused: %v\n%s", name, err, plain(o.problems))
 		return

@@ -67,6 +67,7 @@ func nightly(draw int, s share) []part {
 // release are the parts of `make test-release`, which try other kernels, engines, hosts and programs.
 var release = []part{
 	{"apps", "test-apps"},
+	{"shop", "test-shop"},
 	{"tools", "test-tools"},
 	{"windows", "test-windows"},
 	{"restics", "test-restics"},
