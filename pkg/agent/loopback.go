@@ -83,18 +83,39 @@ func (r *taskRunner) followListeners(t *api.Task, state api.ContainerState) api.
 	if r.status.Listens == api.ListensForClients {
 		return api.ListensForClients
 	}
-	seen := r.look(t, state)
-	if !seen.judged {
-		return ""
-	}
-	if seen.closed == 0 {
-		return api.ListensForClients
-	}
-	if age := r.age(); age < followTime && r.again == 0 {
+	scope, mayChange := r.scopeOf(t, state)
+	if age := r.age(); mayChange && age < followTime && r.again == 0 {
 		r.again = max(age/4, time.Second)
 	}
-	if seen.loopback.IsValid() {
-		return api.ListensOnLoopback
+	return scope
+}
+
+func (r *taskRunner) scopeOf(t *api.Task, state api.ContainerState) (_ api.ListenScope, mayChange bool) {
+	switch seen := r.look(t, state); {
+	case !seen.judged:
+		return r.scopeInImage(t, state)
+	case seen.closed == 0:
+		return api.ListensForClients, false
+	case seen.loopback.IsValid():
+		return api.ListensOnLoopback, true
 	}
-	return ""
+	return "", true
+}
+
+// scopeInImage tells of a task that has become ready without opening a port of its image, and of its first port after that.
+func (r *taskRunner) scopeInImage(t *api.Task, state api.ContainerState) (_ api.ListenScope, mayChange bool) {
+	view := r.agent.View()
+	known, wasNowhere := portsOf(view, t, state), r.status.Listens == api.ListensNowhere
+	isAwaited := known.source == exposedByImage && state.Health == api.HealthNone && called(view.Services[t.ServiceID], t)
+	if !isAwaited || r.status.State == api.TaskRunning && !wasNowhere {
+		return "", false
+	}
+	listeners, err := r.agent.Links.Listening(state.NetNS)
+	switch {
+	case err == nil && known.opened(listeners) == openedNone:
+		return api.ListensNowhere, true
+	case wasNowhere:
+		return api.ListensForClients, false
+	}
+	return "", false
 }

@@ -104,6 +104,31 @@ func TestReportsWhereItListens(t *testing.T) {
 	})
 }
 
+// Only the image names a port. The first worker is awaited, and its successor is not. Both tell if they listen after all.
+func TestWorkerInAServersImage(t *testing.T) {
+	for _, opensNoPort := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			m, c := newMachine(), newCluster()
+			c.snap.Services["s"].Ports = nil
+			m.imagePorts = &[]api.PortRange{{Protocol: api.TCP, First: 80, Last: 80}}
+			m.listen()
+			task, began := assigned("a", "n1"), time.Now()
+			task.OpensNoPort = opensNoPort
+			run(t, m, c)
+			c.put(task)
+			ready := reaches(t, c, "a", api.TaskRunning)
+			if took := time.Since(began); ready.Listens != api.ListensNowhere || (took < time.Second) != opensNoPort {
+				t.Errorf("with OpensNoPort %t, it is ready after %v, and listens %q", opensNoPort, took, ready.Listens)
+			}
+			m.listen("0.0.0.0:80")
+			time.Sleep(time.Minute)
+			if got := c.status("a").Listens; got != api.ListensForClients {
+				t.Errorf("after it has opened the port, it listens %q", got)
+			}
+		})
+	}
+}
+
 // A service's first task is not ready on loopback, and is never stopped for that. After its time, it refuses clients.
 func TestDebutOnLoopback(t *testing.T) {
 	const never = time.Duration(0)

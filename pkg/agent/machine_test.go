@@ -40,9 +40,10 @@ type machine struct {
 
 	hooks map[string]time.Time // when each has begun
 
-	volumes  string // anonymous volumes of containers
-	exposed  uint16 // port of containers
-	adoptErr error
+	volumes    string // anonymous volumes of containers
+	exposed    uint16 // port of containers
+	imagePorts *[]api.PortRange
+	adoptErr   error
 
 	local      []string // volumes that only this node has
 	restartErr error
@@ -239,6 +240,7 @@ func (m *machine) StartTask(ctx context.Context, t *api.Task) error {
 	m.did("start %s, network ready: %v", t.ID, known)
 	s := m.states[t.ID]
 	s.Phase, s.Health, s.ContainerID, s.AnonymousVolumes, s.ExposedPort = api.ContainerRunning, m.health, "c-"+string(t.ID), m.volumes, m.exposed
+	s.Exposed = m.imagePorts
 	m.states[t.ID] = s
 	return nil
 }

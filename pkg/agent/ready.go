@@ -217,6 +217,9 @@ func (r *taskRunner) serves(t *api.Task, state api.ContainerState) bool {
 	if known.source == noPortSource || known.source != published && !called(view.Services[t.ServiceID], t) {
 		return true
 	}
+	if known.source == exposedByImage && t.OpensNoPort {
+		return true
+	}
 	listens, err := r.listens(known, state)
 	age := r.age()
 	switch {

@@ -48,6 +48,9 @@ type Task struct {
 	// Debut is set for a task of a service with published ports or routes that has never had a ready task. The task
 	// keeps running if it listens only on loopback, but is not ready; see RefusesClients.
 	Debut bool `json:"debut,omitempty"`
+	// OpensNoPort is set if the service's last ready task has had the same command, and ListensNowhere. The node then does
+	// not wait for the ports of the image, which a worker often shares with a web server.
+	OpensNoPort bool `json:"opensNoPort,omitempty"`
 	// Migration is set once a service waits for this task's completion. It outlasts that dependency, and the task's
 	// service. See IsRunningMigration.
 	Migration bool `json:"migration,omitempty"`
@@ -296,6 +299,7 @@ type ListenScope string
 const (
 	ListensOnLoopback ListenScope = "loopback"
 	ListensForClients ListenScope = "clients" // on at least one port; it never changes afterwards
+	ListensNowhere    ListenScope = "nowhere" // only its image names ports, and it has opened none
 )
 
 // Warning returns the bad news of a status that its State and Message do not tell; "" if there is none since earlier.

@@ -6,7 +6,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// demandReachable sets MustBeReachable or Debut in the tasks that the changes create. snap is the state before the changes.
+// demandReachable sets MustBeReachable, Debut or OpensNoPort in the tasks that the changes create. snap is the state before the changes.
 func demandReachable(snap *api.Snapshot, changes []api.Change) {
 	created := map[api.ServiceID][]*api.Task{}
 	for _, c := range changes {
@@ -27,6 +27,9 @@ func demandReachable(snap *api.Snapshot, changes []api.Change) {
 	sidecars := snap.Sidecars()
 	for id, tasks := range created {
 		svc := snap.Services[id]
+		for _, t := range tasks {
+			t.OpensNoPort = openedNoPort(earlier[id], t)
+		}
 		if len(sidecars[svc.Spec.Name]) > 0 { // a sidecar may pass the clients on
 			continue
 		}
@@ -69,12 +72,22 @@ func neverReady(tasks []*api.Task) bool {
 func servedClients(tasks []*api.Task) bool {
 	var newest *api.Task
 	for _, t := range tasks {
-		knows := t.Status.Listens != "" || t.MustBeReachable
+		knows := t.Status.Listens != "" && t.Status.Listens != api.ListensNowhere || t.MustBeReachable
 		if knows && (newest == nil || t.CompareAge(newest) > 0) {
 			newest = t
 		}
 	}
 	return newest != nil && (newest.MustBeReachable || newest.Status.Listens == api.ListensForClients)
+}
+
+// openedNoPort returns Task.OpensNoPort for a task that follows some others.
+func openedNoPort(earlier []*api.Task, next *api.Task) bool {
+	ready := slices.DeleteFunc(slices.Clone(earlier), func(t *api.Task) bool { return t.ReadySince.IsZero() })
+	if len(ready) == 0 {
+		return false
+	}
+	last := slices.MaxFunc(ready, (*api.Task).CompareAge)
+	return last.Status.Listens == api.ListensNowhere && slices.Equal(last.Spec.Command, next.Spec.Command) && slices.Equal(last.Spec.Entrypoint, next.Spec.Entrypoint)
 }
 
 // startedSlots returns the slots in which a task of the current spec has been ready. Their next tasks are healing.

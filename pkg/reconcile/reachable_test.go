@@ -92,3 +92,32 @@ func TestMustBeReachable(t *testing.T) {
 		})
 	}
 }
+
+func TestOpensNoPort(t *testing.T) {
+	worker, server := endedTask(1, api.ListensNowhere), endedTask(2, api.ListensForClients)
+	crashed := endedTask(3, "")
+	crashed.ReadySince = time.Time{}
+	for name, tt := range map[string]struct {
+		earlier []*api.Task // oldest first
+		command []string
+		want    bool
+	}{
+		"a first deploy":         {},
+		"after a worker":         {earlier: []*api.Task{worker}, want: true},
+		"after a failed release": {earlier: []*api.Task{worker, crashed}, want: true},
+		"it has listened since":  {earlier: []*api.Task{worker, server}},
+		"another command":        {earlier: []*api.Task{worker}, command: []string{"serve"}},
+	} {
+		svc := &api.Service{ID: "web", SpecVersion: 4, Update: &api.UpdateStatus{State: api.UpdateRunning}}
+		state := []api.Change{{Service: svc}}
+		for i, earlier := range tt.earlier {
+			task := *earlier
+			task.ID, task.Meta.Created = api.TaskID(fmt.Sprint("old", i)), api.Index(i+1)
+			state = append(state, api.Change{Task: &task})
+		}
+		next := &api.Task{ID: "new", ServiceID: "web", SpecVersion: 4, Spec: api.TaskSpec{Command: tt.command}}
+		if demandReachable((&api.Snapshot{}).With(state), []api.Change{{Task: next}}); next.OpensNoPort != tt.want {
+			t.Errorf("%s: OpensNoPort is %t", name, next.OpensNoPort)
+		}
+	}
+}

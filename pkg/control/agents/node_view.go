@@ -126,7 +126,7 @@ func ownView(t *api.Task) *api.Task {
 	view.ReadySince, view.Expects, view.Reason = t.ReadySince, t.Expects, t.Reason
 	view.MustBeReachable, view.ClosedRound = t.MustBeReachable, t.ClosedRound
 	view.Creates = t.Creates
-	view.Debut = t.Debut
+	view.Debut, view.OpensNoPort = t.Debut, t.OpensNoPort
 	view.Migration = t.Migration
 	return view
 }
