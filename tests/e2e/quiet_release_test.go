@@ -90,7 +90,7 @@ func TestQuietRelease(t *testing.T) {
 	out := ci.fail(t, []string{"quiet_migrate"}, orch("MIGRATION=serve", "deploy quiet")...)
 	t.Logf("with a migration that fails:\n%s", out)
 	for line := range strings.Lines(out) {
-		if strings.Contains(line, "quiet_migrate: ") && strings.HasSuffix(line, "done\n") {
+		if strings.Contains(line, "quiet_migrate: ") && (strings.HasSuffix(line, "done\n") || strings.HasSuffix(line, "ready\n")) {
 			t.Errorf("a migration that fails is called done: %s", line)
 		}
 	}

@@ -161,6 +161,8 @@ func state(s api.ServiceStatus) string {
 	switch {
 	case s.Converged && (s.Update.Running() || s.MonitorLeft > 0):
 		return text + ", monitoring the new tasks"
+	case s.Converged && s.Running > 0: // a script that still runs is not done
+		return text + ", ready"
 	case s.Converged:
 		return text + ", done"
 	case s.Reason != "":

@@ -90,7 +90,7 @@ func TestProgressShowsChanges(t *testing.T) {
 		web := api.ServiceStatus{Name: "web", Desired: 2, Running: step.running, UpToDate: step.upToDate, Converged: step.upToDate == 2}
 		p.show(&api.StackStatus{Services: []api.ServiceStatus{db, web}})
 	}
-	if diff := cmp.Diff([]string{"web: 2 of 2 run, done"}, told(&out)); diff != "" {
+	if diff := cmp.Diff([]string{"web: 2 of 2 run, ready"}, told(&out)); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
@@ -132,6 +132,17 @@ func TestProgressWords(t *testing.T) {
 	}
 	want := []string{"2 of 2 run, 0 up to date, updating", "no task runs", "everything runs", "everything runs"}
 	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+// A script that still runs may fail yet, and its status is that of any service.
+func TestOnlyEndedTasksAreDone(t *testing.T) {
+	got := []string{
+		state(api.ServiceStatus{Desired: 1, Running: 1, UpToDate: 1, Converged: true}),
+		state(api.ServiceStatus{Desired: 1, Completed: 1, Converged: true}),
+	}
+	if diff := cmp.Diff([]string{"1 of 1 run, ready", "0 of 1 run, 1 completed, done"}, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
