@@ -220,6 +220,7 @@ func TestLocks(t *testing.T) {
 		must(t, errors.Join(err, other.Start()))
 		kill := sync.OnceFunc(func() { other.Process.Kill(); other.Wait() })
 		defer kill()
+		r.noteRun(command{}, note{pid: other.Process.Pid})
 		_, err = in.Write(random(1 << 20))
 		must(t, err)
 		fails(t, r.Prune(ctx), ErrLocked, "pid")

@@ -2,16 +2,19 @@ package restic
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
 	"net/url"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/orch-dev/orch/tests/stores"
 )
@@ -65,7 +68,8 @@ func TestFreeOwnLocks(t *testing.T) {
 	// The backup has its lock when it reads its input.
 	kill := doing(func() {
 		leaves(own, 1)
-		locks, err := own.locksOfHost(ctx)
+		ids, err := own.lockIDs(ctx)
+		locks := own.readLocks(ctx, ids)
 		if err != nil || len(locks) != 1 {
 			t.Errorf("locks %v: %v", locks, err)
 			return
@@ -78,8 +82,32 @@ func TestFreeOwnLocks(t *testing.T) {
 	const noProcess = 1 << 23
 	namesake.noteRun(command{}, note{pid: noProcess})
 	leaves(namesake, 1)
+	namesake.options.LockWait = time.Millisecond
+	if err := namesake.Prune(ctx); !errors.Is(err, ErrLocked) { // to the namesake, the lock of a live run looks the same
+		t.Errorf("the namesake has pruned past the lock: %v", err)
+	}
 	leaves(own, 0)
 	if left := own.endedRuns(); len(left) > 0 {
 		t.Errorf("notes are left: %v", left)
+	}
+}
+
+func TestJudgeLocks(t *testing.T) {
+	const ended, unknown = 1 << 23, 1<<23 + 1 // no process has such a number
+	now := time.Now()
+	for name, tt := range map[string]struct {
+		lock lock
+		want [2]bool // dead, doubtful
+	}{
+		"of another machine":   {lock{now, "other", ended}, [2]bool{}},
+		"expired":              {lock{now.Add(-time.Hour), "other", ended}, [2]bool{true, false}},
+		"of a run here":        {lock{now, "own", os.Getpid()}, [2]bool{}},
+		"of an ended run":      {lock{now, "own", ended}, [2]bool{true, false}},
+		"of a namesake":        {lock{now, "own", unknown}, [2]bool{false, true}},
+		"a namesake's expired": {lock{now.Add(-time.Hour), "own", unknown}, [2]bool{true, false}},
+	} {
+		if dead, doubtful := judgeLocks([]lock{tt.lock}, "own", []note{{pid: ended}}, now); [2]bool{dead, doubtful} != tt.want {
+			t.Errorf("%s: dead: %t, doubtful: %t", name, dead, doubtful)
+		}
 	}
 }

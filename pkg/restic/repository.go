@@ -74,11 +74,6 @@ func (r *Repo) KeyID(ctx context.Context) (string, error) {
 	return "", r.failure(ErrFailed, "it lists no current key")
 }
 
-// Unlock removes the locks of dead processes of this machine, and locks that nobody has refreshed for 30 minutes.
-func (r *Repo) Unlock(ctx context.Context) error {
-	return r.run(ctx, command{args: []string{"unlock"}, noLockWait: true})
-}
-
 // Prune deletes the data that no snapshot uses. It locks the repository against backups.
 func (r *Repo) Prune(ctx context.Context) error {
 	return r.run(ctx, command{args: []string{"prune"}})

@@ -39,7 +39,7 @@ type command struct {
 // grace is the time for restic to remove its lock after an interrupt, and to die after a kill.
 const grace = 2 * time.Second
 
-// run runs a command. While the repository is locked, it removes stale locks and tries again.
+// run runs a command. While the repository is locked, it removes dead locks and tries again.
 func (r *Repo) run(ctx context.Context, c command) error {
 	if _, err := r.Version(ctx); err != nil {
 		return err
@@ -56,7 +56,7 @@ func (r *Repo) run(ctx context.Context, c command) error {
 		if !wait.Sleep(ctx, min(pause, time.Until(deadline))) {
 			return context.Cause(ctx)
 		}
-		if err := r.Unlock(ctx); err != nil {
+		if err := r.freeLocks(ctx); err != nil {
 			return err
 		}
 	}
