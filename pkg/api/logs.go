@@ -37,6 +37,8 @@ type ServiceLogsRequest struct {
 	Options LogOptions `json:"options"`
 	// Access asks for the front door's log of requests to the service: lines with a DoorRequest.
 	Access bool `json:"access,omitempty"`
+	// Listed leaves out a service's tasks that the state has forgotten.
+	Listed bool `json:"listed,omitempty"`
 }
 
 // StackLogsRequest asks for the output of a stack's tasks.
@@ -71,6 +73,14 @@ const (
 	LogCut         = "orch: earlier output was cut"
 	LogCutEntirely = "orch: this task's output was cut entirely"
 )
+
+// WithStackLogs adds to the error for an unknown service or task where its output may still be.
+func WithStackLogs(err error) error {
+	if CodeOf(err) != CodeNotFound {
+		return err
+	}
+	return Errorf(CodeNotFound, "%v. `orch stack logs STACK` also has the output of older tasks and removed services", err)
+}
 
 // KeptLogDays is how long a node keeps the output of an ended task.
 const KeptLogDays = 7

@@ -71,6 +71,7 @@ func TestLogsWithoutRecords(t *testing.T) {
 		"a removed service": {api.StackLogsRequest{Stack: "a", Services: []string{"old"}}, []string{"error of removed", "fine"}},
 		"a removed stack":   {api.StackLogsRequest{Stack: "a_b", Options: api.LogOptions{Since: time.Unix(10, 0)}}, []string{"error of foreign", "fine"}},
 		"only the end":      {api.ServiceLogsRequest{Service: "a_b_web", Options: api.LogOptions{Tail: 1}}, []string{"fine"}},
+		"for Docker's API":  {api.ServiceLogsRequest{Service: "a_b_web", Listed: true}, []string{"error of recorded", "fine"}},
 		"the last matches": {api.ServiceLogsRequest{Service: "a_b_web", Options: api.LogOptions{Tail: 1, Grep: "error", Since: time.Unix(35, 0)}},
 			[]string{"error of second", "error of recorded"}},
 	} {
@@ -122,5 +123,35 @@ func TestAccessLogEndsWithTheName(t *testing.T) {
 	})
 	if got != "own" || api.CodeOf(err) != api.CodeNotFound {
 		t.Errorf("%q, %v", got, err)
+	}
+}
+
+// A removed node has taken its output with it. Queries for later times are not told.
+func TestLogsNameRemovedNodes(t *testing.T) {
+	s := newSiteWithOldLogs(t)
+	now := s.Observe.Now()
+	for host, ago := range map[string]time.Duration{"n2": time.Hour, "n3": 2 * time.Hour, "n4": 30 * 24 * time.Hour} {
+		record := must(api.RemovedNodes.Put(s.Replica.Snapshot(), host, &api.RemovedNode{Hostname: host, RemovedAt: now.Add(-ago)}))
+		must(s.Replica.Commit(deadline(t), record))
+	}
+	s.kept.Gone = nil
+	const lacks = "orch: older output may be missing: "
+	for since, want := range map[time.Time][]string{
+		{}:                         {lacks + "nodes n2, n3 were removed"},
+		now.Add(-90 * time.Minute): {lacks + "node n2 was removed"},
+		now.Add(-time.Minute):      nil,
+		time.Unix(1, 0):            {lacks + "nodes n2, n3, n4 were removed"},
+	} {
+		got, err := s.logsOf(t, api.StackLogsRequest{Stack: "a", Options: api.LogOptions{Grep: "nothing", Since: since}})
+		if diff := cmp.Diff(want, got); err != nil || diff != "" {
+			t.Errorf("since %v: %v (-want +got):\n%s", since, err, diff)
+		}
+	}
+}
+
+func TestLogsOfARemovedServiceNameTheCommand(t *testing.T) {
+	_, err := newSiteWithOldLogs(t).logsOf(t, api.ServiceLogsRequest{Service: "a_old"})
+	if api.CodeOf(err) != api.CodeNotFound || !strings.Contains(err.Error(), "orch stack logs") {
+		t.Error(err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -17,7 +18,7 @@ import (
 type keptLogs struct {
 	tasks   []*api.Task        // with only the fields that a node knows
 	gone    map[string]goneLog // by service: the latest output that a node has removed
-	unknown []*api.LogChunk    // a notice for each node that has not answered
+	unknown []*api.LogChunk    // notices about nodes that have not answered, or were removed
 }
 
 type goneLog struct {
@@ -41,8 +42,14 @@ func (s *Server) askKept(ctx context.Context, stack string, services []string, o
 	lacks := func(host, why string) {
 		kept.unknown = append(kept.unknown, notice(subject, host, fmt.Sprintf("older output may be missing: node %s %s", host, why)))
 	}
+	snap := s.Replica.Snapshot()
+	if hosts := removedSince(snap, beginOf(options, s.Now())); len(hosts) == 1 {
+		lacks(hosts[0], "was removed")
+	} else if len(hosts) > 1 {
+		kept.unknown = append(kept.unknown, notice(subject, hosts[0], "older output may be missing: nodes "+strings.Join(hosts, ", ")+" were removed"))
+	}
 	var asked []*api.Node
-	for _, node := range find.Nodes(s.Replica.Snapshot()) {
+	for _, node := range find.Nodes(snap) {
 		switch {
 		case node.State == api.NodeDown:
 			lacks(node.Hostname, "is down")
@@ -71,6 +78,23 @@ func (s *Server) askKept(ctx context.Context, stack string, services []string, o
 		}
 	}
 	return kept
+}
+
+// beginOf returns the time from which a query expects output. Without Since, it expects a week.
+func beginOf(options api.LogOptions, now time.Time) time.Time {
+	return cmp.Or(options.Since, cmp.Or(options.Until, now).AddDate(0, 0, -api.KeptLogDays))
+}
+
+// removedSince returns the sorted hostnames of the nodes that were removed after a time. Their output went with them.
+func removedSince(snap *api.Snapshot, since time.Time) (hosts []string) {
+	removed, _ := api.RemovedNodes.All(snap) // fails only if a newer version has written them
+	for _, node := range removed {
+		if node.RemovedAt.After(since) {
+			hosts = append(hosts, node.Hostname)
+		}
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts)
 }
 
 // knows reports whether a node has or had output of a service. The empty name stands for any service.

@@ -31,10 +31,10 @@ func (s *Server) ServiceLogs(ctx context.Context, req *api.ServiceLogsRequest, s
 	}
 	svc, task, err := find.Either(s.Replica.Snapshot(), req.Service)
 	switch {
-	case api.CodeOf(err) == api.CodeNotFound:
-		return api.Errorf(api.CodeNotFound, "%v. `orch stack logs STACK` also has the output of older tasks and removed services", err)
 	case err != nil:
-		return err
+		return api.WithStackLogs(err)
+	case svc != nil && req.Listed:
+		return s.logs(ctx, tasksOfService(svc.ID), &keptLogs{}, options, send)
 	case svc != nil:
 		return s.logs(ctx, tasksOfService(svc.ID), s.keptOf(ctx, svc.Stack, svc.Spec.Name, options), options, send)
 	case strings.HasPrefix(string(task.ID), req.Service):

@@ -306,3 +306,11 @@ func TestAccessLogBeginsWithTheService(t *testing.T) {
 		t.Errorf("%v (-want +got):\n%s", j.err(), diff)
 	}
 }
+
+func TestLogsOfARemovedServiceNameTheCommand(t *testing.T) {
+	j := judgeWith()
+	j.serviceLogs(&api.ServiceLogsRequest{Service: "shop_old"})
+	if err := j.err(); api.CodeOf(err) != api.CodeNotFound || !strings.Contains(err.Error(), "orch stack logs") {
+		t.Error(err)
+	}
+}

@@ -266,6 +266,7 @@ func (j *judge) tasks(req *api.TasksRequest) {
 func (j *judge) serviceLogs(req *api.ServiceLogsRequest) {
 	svc, task := j.serviceOrTask(&req.Service)
 	if !req.Access {
+		j.failure = api.WithStackLogs(j.failure)
 		return
 	}
 	if task != nil {

@@ -86,7 +86,7 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request, id string, spec *a
 	out := http.NewResponseController(w)
 	_ = out.Flush() // the next write returns the error
 	ctx := rpc.WithRead(r.Context(), api.ReadStale)
-	err = rpc.Follow(ctx, s.client, api.CallServiceLogs, &api.ServiceLogsRequest{Service: id, Options: options}, func(chunk *api.LogChunk) error {
+	err = rpc.Follow(ctx, s.client, api.CallServiceLogs, &api.ServiceLogsRequest{Service: id, Options: options, Listed: true}, func(chunk *api.LogChunk) error {
 		task := s.m.Replica.Snapshot().Tasks[chunk.TaskID]
 		if task == nil { // the docker command would stop at its line
 			return nil
