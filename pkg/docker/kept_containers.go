@@ -93,7 +93,7 @@ func (e *Engine) KeepTask(ctx context.Context, id api.TaskID, now time.Time) (ti
 			return 0, e.RemoveTask(ctx, id) // its size is unknown
 		}
 		e.keepOutput(ctx, id, c.container) // the container may vanish, as with `docker container prune`
-		defer e.PruneLogs()
+		defer e.pruneAfterRemoval()
 	}
 	left := min(endedTime, endedTime-now.Sub(c.at))
 	if left <= 0 {

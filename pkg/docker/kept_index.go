@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"bytes"
 	"encoding/json"
 	"os"
 	"path/filepath"
@@ -11,7 +12,8 @@ import (
 	"github.com/orch-dev/orch/pkg/atomicfile"
 )
 
-// indexFile is the name of the keptIndex in Config.OutputDir.
+// indexFile is the name of the keptIndex in Config.OutputDir. Its first line is the saved index. Each further line is a
+// keptLog that was added since.
 const indexFile = ".index"
 
 // keptIndex says whose output a node keeps, so that a query finds it without the task's record.
@@ -20,7 +22,8 @@ type keptIndex struct {
 	// Gone has the span of the removed logs of each service, the latest removal first.
 	Gone []api.KeptLog `json:"gone"`
 
-	changed bool // since it was saved
+	changed bool  // since it was saved
+	grown   int64 // about the bytes that were added since the last pruning
 }
 
 // keptLog is the output of one task.
@@ -35,13 +38,39 @@ type keptLog struct {
 // index returns the index, and reads it at the first call. The caller holds keptLogs.
 func (e *Engine) index() *keptIndex {
 	if e.kept == nil {
-		e.kept = &keptIndex{}
-		data, err := os.ReadFile(filepath.Join(e.cfg.OutputDir, indexFile))
-		if err != nil || json.Unmarshal(data, e.kept) != nil { // keptIndex.reconcile finds the tasks that have a record
-			e.kept = &keptIndex{}
-		}
+		e.kept = readIndex(e.cfg.OutputDir)
 	}
 	return e.kept
+}
+
+// readIndex returns as much of the index as can be read. pruning.reconcile finds the other tasks that have a record.
+func readIndex(dir string) *keptIndex {
+	x := &keptIndex{}
+	data, _ := os.ReadFile(filepath.Join(dir, indexFile))
+	saved, added, _ := bytes.Cut(data, []byte("\n"))
+	if json.Unmarshal(saved, x) != nil {
+		x = &keptIndex{}
+	}
+	for line := range bytes.Lines(added) {
+		if log := new(keptLog); json.Unmarshal(line, log) == nil && !x.has(log.Task) {
+			x.add(log)
+		}
+	}
+	return x
+}
+
+// record adds a log of about size bytes, and appends it to the file. After an error, the next save has it.
+func (x *keptIndex) record(dir string, log *keptLog, size int64) {
+	x.grown += size
+	if x.has(log.Task) {
+		return
+	}
+	x.add(log)
+	line, _ := json.Marshal(log) // never fails
+	if file, err := os.OpenFile(filepath.Join(dir, indexFile), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600); err == nil {
+		_, _ = file.Write(append([]byte("\n"), line...)) // a crash may have cut the line before
+		_ = file.Close()
+	}
 }
 
 // save writes the index if it has changed. After an error, the next call tries again.

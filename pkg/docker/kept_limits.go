@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"context"
 	"maps"
 	"os"
 	"path/filepath"
@@ -11,15 +12,17 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/docker/internal/logfiles"
+	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // The limits of the kept output. docs/reference/scheduling.md states them.
 const (
 	// keptTime does not apply while the state has the task, so the last run of a monthly job stays.
 	keptTime = api.KeptLogDays * 24 * time.Hour
-	// keptTasks limits the files of a node, and keptGroupTasks the time of a query.
-	keptTasks      = 5000
-	keptGroupTasks = 1000
+	// keptTasks limits the files of a node, and keptGroupTasks the time of a query. A job that runs every minute has
+	// 10,080 tasks in keptTime.
+	keptTasks      = 40_000
+	keptGroupTasks = 11_000
 	// keptTotal limits the last output of all tasks, in bytes on the disk.
 	keptTotal = 16 << 20
 	// wholeLogsBytes limits the whole logs of all tasks.
@@ -32,6 +35,8 @@ const (
 	keptGone = 1000
 	// briefRun is the longest run that counts as brief.
 	briefRun = 10 * time.Minute
+	// block is the unit of disk space.
+	block = 4096
 )
 
 // runKind separates the tasks of a service, so that many brief runs displace neither a long run nor the rare failure.
@@ -61,8 +66,32 @@ type logGroup struct {
 
 func (l *keptLog) group() logGroup { return logGroup{l.Stack, l.Service, l.Run} }
 
-// PruneLogs applies the limits to the kept output. Every removal of a task calls it. Call it from time to time too,
-// because the limits follow the clock and the disk's free space.
+// AdoptLogs waits for the first view, and then lists the output that 0.6.0 has kept. Only a task's record says whose
+// output that is, and the next deploy may remove the record.
+func (e *Engine) AdoptLogs(ctx context.Context) {
+	if wait.Poll(ctx, time.Second, func() bool { return e.cfg.view() != nil }) {
+		e.PruneLogs()
+	}
+}
+
+// pruneAfterRemoval calls PruneLogs once the kept output has grown by a hundredth of a block for each log. A pass
+// looks at all logs, so the work for one removal stays the same with thousands.
+func (e *Engine) pruneAfterRemoval() {
+	if e.cfg.OutputDir == "" {
+		return
+	}
+	e.keptLogs.Lock()
+	x := e.index()
+	x.grown += block
+	isDue := 100*x.grown >= block*int64(len(x.Logs))
+	e.keptLogs.Unlock()
+	if isDue {
+		e.PruneLogs()
+	}
+}
+
+// PruneLogs applies the limits to the kept output. Removals of tasks call it. Call it from time to time too, because
+// the limits follow the clock and the disk's free space.
 func (e *Engine) PruneLogs() {
 	if e.cfg.OutputDir == "" {
 		return
@@ -89,6 +118,7 @@ type pruning struct {
 
 func (p pruning) run() {
 	x := p.index
+	x.grown = 0
 	files := p.reconcile()
 	x.drop(p.hasExpired)
 	x.Gone = slices.DeleteFunc(x.Gone, func(span api.KeptLog) bool { return !canBeAskedFor(p.view, &span) })
@@ -151,7 +181,6 @@ func canBeAskedFor(view *api.Snapshot, log *api.KeptLog) bool {
 
 // limitLastOutput empties the files above keptTotal. Such a task has only its whole log.
 func (p pruning) limitLastOutput() {
-	const block = 4096 // disk space is allocated in blocks
 	for _, l := range p.index.Logs {
 		if l.last > 0 {
 			continue
@@ -174,14 +203,14 @@ func (p pruning) limitWholeLogs() {
 	free := p.free
 	for _, l := range p.index.Logs {
 		if l.whole == 0 { // it stays 0 while the container exists
-			l.whole = logfiles.Size(path(l))
+			l.whole = wholeSize(path(l))
 		}
 		free += l.whole
 	}
 	for l, room := range allot(p.index.Logs, min(wholeLogsBytes, free/wholeLogsShare), func(l *keptLog) int64 { return l.whole }) {
 		if room < l.whole {
-			_ = logfiles.Trim(path(l), room)
-			l.whole = logfiles.Size(path(l))
+			_ = logfiles.Trim(path(l), max(0, room-block))
+			l.whole = wholeSize(path(l))
 		}
 	}
 	p.index.drop(func(l *keptLog) bool {
@@ -191,6 +220,14 @@ func (p pruning) limitWholeLogs() {
 		_, err := os.Stat(path(l))
 		return err != nil
 	})
+}
+
+// wholeSize is logfiles.Size with the directory, which is half of a small log.
+func wholeSize(dir string) int64 {
+	if size := logfiles.Size(dir); size > 0 {
+		return size + block
+	}
+	return 0
 }
 
 // sweep removes the files that the index does not list. Without a view, it cannot tell those of version 0.6.0 from

@@ -155,11 +155,12 @@ func TestCrashLoopDisplacesItsOwnLogs(t *testing.T) {
 
 func TestCrashLoopIsBounded(t *testing.T) {
 	p := newPruning(t)
-	for i := range keptGroupTasks + 5 {
-		p.keep(t, api.TaskID(fmt.Sprint(i)), "shop_web", time.Duration(i)*time.Second, 1, 0)
-		p.index.Logs[i].Run = crashed
+	p.wholeDir = "" // the limits of whole logs are in bytes
+	p.keepRuns(t, keptGroupTasks+5, time.Second)
+	for _, log := range p.index.Logs {
+		log.Run = crashed
 	}
-	p.keep(t, "last-night", "shop_web", 12*time.Hour, 1, 0)
+	p.keep(t, "last-night", "shop_job", 12*time.Hour, 1, 0)
 	p.run()
 	if files := len(namesIn(p.lastDir)); files != keptGroupTasks+2 || !p.index.has("0") || !p.index.has("last-night") {
 		t.Errorf("%d files; the newest: %v, last night's: %v", files, p.index.has("0"), p.index.has("last-night"))
@@ -192,5 +193,57 @@ func TestKeptLogsOfARotatedLog(t *testing.T) {
 	kept := e.KeptLogs(&api.KeptLogsRequest{Stack: "shop", Services: []string{task.ServiceName}, Since: time.Now().Add(-time.Hour), Until: time.Now()})
 	if len(kept.Logs) != 1 || kept.Logs[0].Task != task.ID || kept.Logs[0].Slot != task.Slot {
 		t.Errorf("%+v", kept)
+	}
+}
+
+// keepRuns adds the small output of many runs of a job. The files are links to one, which is faster.
+func (p pruning) keepRuns(t *testing.T, runs int, interval time.Duration) {
+	p.keep(t, "0", "shop_job", 0, 1, 0)
+	for i := 1; i < runs; i++ {
+		log := *p.index.Logs[0]
+		log.Task, log.Ended = api.TaskID(fmt.Sprint(i)), p.now.Add(-time.Duration(i)*interval)
+		p.index.Logs = append(p.index.Logs, &log)
+		if err := os.Link(filepath.Join(p.lastDir, "0"), filepath.Join(p.lastDir, string(log.Task))); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func TestJobOfEveryMinuteKeepsItsWeek(t *testing.T) {
+	const runs = api.KeptLogDays * 24 * 60
+	p := newPruning(t)
+	p.wholeDir = "" // the limits of whole logs are in bytes
+	p.keepRuns(t, runs, time.Minute)
+	if p.run(); len(p.index.Logs) != runs {
+		t.Errorf("%d of %d runs are left", len(p.index.Logs), runs)
+	}
+}
+
+// Beside many logs, a removal only appends to the index. A restart finds that entry, also behind a line that was cut.
+// A large log is pruned at once.
+func TestRemovalBesideManyLogs(t *testing.T) {
+	p := newPruning(t)
+	p.keepRuns(t, 1000, time.Minute)
+	p.index.save(p.lastDir)
+	e := &Engine{cfg: Config{OutputDir: p.lastDir}, kept: p.index}
+	remove := func(id api.TaskID, size int64) {
+		if err := os.WriteFile(filepath.Join(p.lastDir, string(id)), []byte("x"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		p.index.record(p.lastDir, &keptLog{KeptLog: api.KeptLog{Task: id, Stack: "shop", Ended: p.now}}, size)
+		e.pruneAfterRemoval()
+	}
+	remove("cut", 1)
+	path := filepath.Join(p.lastDir, indexFile)
+	info, err := os.Stat(path)
+	if err != nil || os.Truncate(path, info.Size()-5) != nil {
+		t.Fatal(err)
+	}
+	remove("small", 1)
+	if restarted := readIndex(p.lastDir); !p.index.changed || len(restarted.Logs) != 1001 || !restarted.has("small") {
+		t.Errorf("saved: %t; a restart finds %d logs", !p.index.changed, len(restarted.Logs))
+	}
+	if remove("large", mb); p.index.changed || len(readIndex(p.lastDir).Logs) != 1003 {
+		t.Error("a large log has caused no pass")
 	}
 }

@@ -32,7 +32,7 @@ const (
 )
 
 // keepOutput saves the output of a container before its removal. An error is ignored:
-// the container is removed anyway. Call PruneLogs after the removal.
+// the container is removed anyway. Call pruneAfterRemoval after the removal.
 func (e *Engine) keepOutput(ctx context.Context, id api.TaskID, container string) {
 	if e.cfg.OutputDir == "" {
 		return
@@ -66,9 +66,11 @@ func (e *Engine) keepOutput(ctx context.Context, id api.TaskID, container string
 	if engineDir != "" {
 		e.keepWholeLog(engineDir, id, container, rotated)
 	}
-	if !e.index().has(id) {
-		e.index().add(log)
+	size := int64(len(text))
+	if !bytes.Equal(text, o.text) || o.cut { // the whole log may have any size
+		size = wholeLogsBytes
 	}
+	e.index().record(e.cfg.OutputDir, log, size)
 }
 
 // describeLog returns the index entry for a container that has ended, or ends now.

@@ -167,7 +167,7 @@ func (e *Engine) RemoveTask(ctx context.Context, id api.TaskID) error {
 			e.keepOutput(ctx, id, c.ID)
 		}
 	}
-	defer e.PruneLogs()
+	defer e.pruneAfterRemoval()
 	e.ended.forget(id)
 	return dockerd.Wrap(op, e.removeParts(ctx, id, found))
 }

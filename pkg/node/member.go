@@ -201,6 +201,9 @@ func (m *member) openEngine() (err error) {
 const sweepInterval = time.Hour
 
 func (m *member) sweep(ctx context.Context) error {
+	var adopting sync.WaitGroup
+	defer adopting.Wait()
+	adopting.Go(func() { m.engine.AdoptLogs(ctx) })
 	for wait.Sleep(ctx, sweepInterval) {
 		if err := m.engine.Images.SweepIncoming(time.Now()); err != nil {
 			m.log.Warn("cannot remove partial images", "err", err)

@@ -3,11 +3,13 @@ package node
 import (
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/agent"
+	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/docker"
 )
 
@@ -38,6 +40,31 @@ func TestSweepsImages(t *testing.T) {
 		time.Sleep(24 * time.Hour)
 		if _, err := os.Stat(part); !os.IsNotExist(err) {
 			t.Errorf("an abandoned copy: %v", err)
+		}
+		m.parts.stop()
+	})
+}
+
+// Only a task's record says whose output 0.6.0 has kept. A deploy right after the upgrade may remove that record.
+func TestAdoptsLogsAtTheStart(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "old"), []byte("x"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		var view atomic.Pointer[api.Snapshot]
+		engine, err := docker.New(docker.Config{ClusterID: "c", Node: "n", RunDir: t.TempDir(), OutputDir: dir, View: view.Load})
+		if err != nil {
+			t.Fatal(err)
+		}
+		m := &member{parts: newParts(t.Context()), engine: engine, agent: agent.New(agent.Config{})}
+		m.run("sweep", m.sweep)
+		time.Sleep(time.Minute)
+		view.Store(&api.Snapshot{Tasks: map[api.TaskID]*api.Task{"old": {Stack: "shop", ServiceName: "shop_web"}}})
+		time.Sleep(time.Minute)
+		view.Store(&api.Snapshot{})
+		if kept := engine.KeptLogs(&api.KeptLogsRequest{Stack: "shop"}); len(kept.Logs) != 1 {
+			t.Errorf("kept: %+v", kept)
 		}
 		m.parts.stop()
 	})
