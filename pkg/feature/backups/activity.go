@@ -59,6 +59,12 @@ func (l *storeLocks) share(ctx context.Context, store string) (release func(), _
 	return func() { lock.Release(1) }, nil
 }
 
+// tryShare is share, but does not wait for pruning.
+func (l *storeLocks) tryShare(store string) (release func(), ok bool) {
+	lock := l.of(store)
+	return func() { lock.Release(1) }, lock.TryAcquire(1)
+}
+
 // tryAlone takes the store for pruning, unless it is in use. It never waits: a restore must not queue behind it.
 func (l *storeLocks) tryAlone(store string) (release func(), ok bool) {
 	lock := l.of(store)

@@ -202,3 +202,16 @@ volumes:
 		t.Error("n2 gets a test restore")
 	}
 }
+
+// Pruning may take hours, and the store is only busy meanwhile.
+func TestWriteTestDoesNotAwaitPruning(t *testing.T) {
+	t.Parallel()
+	s, res := newLeader(t, "c"), &api.StoreResponse{}
+	release, _ := s.locks.tryAlone("one")
+	defer release()
+	ended, cancel := context.WithCancel(t.Context()) // a wait would end with an error
+	cancel()
+	if s.checkWrites(ended, nil, "one", res); len(res.Unusable)+len(res.Warnings) > 0 {
+		t.Errorf("the update says %+v", res)
+	}
+}
