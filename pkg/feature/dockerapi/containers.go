@@ -175,20 +175,28 @@ func (s *Server) hideTaskFiles(c object, path ...string) {
 	}
 }
 
-// hideSecretVariables hides the values of a container's variables that are secrets. Proxies and dashboards inspect
-// every container.
+// hideSecretVariables hides the values of a container's variables that are secrets, also in the output of its
+// healthchecks. Proxies and dashboards inspect every container.
 func hideSecretVariables(c object) {
 	names := strings.Fields(field[string](c, "Config", "Labels", api.LabelSecretVariables))
 	if len(names) == 0 {
 		return
 	}
 	env := field[[]string](c, "Config", "Env")
+	var values []string
 	for i, variable := range env {
-		if name, _, _ := strings.Cut(variable, "="); slices.Contains(names, name) {
-			env[i] = name + "=" + api.Hidden
+		if name, value, _ := strings.Cut(variable, "="); slices.Contains(names, name) {
+			env[i], values = name+"="+api.Hidden, append(values, value)
 		}
 	}
 	setField(c, env, "Config", "Env")
+	secrets, checks := api.NewSecretValues(values), field[[]object](c, "State", "Health", "Log")
+	for _, check := range checks {
+		setField(check, secrets.HideIn(field[string](check, "Output")), "Output")
+	}
+	if len(checks) > 0 {
+		setField(c, checks, "State", "Health", "Log")
+	}
 }
 
 // resolveHostname replaces a task's host name in a route with the name of its container. Programs inspect their own

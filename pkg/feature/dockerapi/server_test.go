@@ -42,6 +42,7 @@ var engineAnswers = map[string]string{
 	"/containers/web/json":   `{"Name":"/web.1","State":{"Health":{"Status":"starting"}}}`,
 	"/containers/web.2/json": `{"State":{"Status":"exited"}}`,
 	"/containers/vault/json": `{"Config":{"Env":["A=x=y","B=plain","C=z"],"Labels":{"role":"task","orch.secret-variables":"A C"}}}`,
+	"/containers/check/json": `{"State":{"Health":{"Log":[{"ExitCode":1,"Output":"no login with hunter2"}]}},"Config":{"Env":["A=hunter2"],"Labels":{"role":"task","orch.secret-variables":"A"}}}`,
 	"/containers/net/json":   `{"Config":{"Labels":{"role":"sandbox"}}}`,
 	"/networks":              `[{"Name":"bridge","Scope":"local"},{"Name":"theirs","Scope":"swarm"}]`,
 	"/networks/bridge":       `{"Name":"bridge","Id":"b1","Scope":"local"}`,
@@ -285,6 +286,13 @@ func TestAnotherSwarmIsHidden(t *testing.T) {
 func TestInspectHidesSecretVariables(t *testing.T) {
 	s, _ := worker(t)
 	if w := send(s, "GET /containers/vault/json"); !strings.Contains(w.Body.String(), `"Env":["A=(hidden)","B=plain","C=(hidden)"]`) {
+		t.Errorf("%d %s", w.Code, w.Body)
+	}
+}
+
+func TestHealthLogHidesSecretVariables(t *testing.T) {
+	s, _ := worker(t)
+	if w := send(s, "GET /containers/check/json"); !strings.Contains(w.Body.String(), `"Log":[{"ExitCode":1,"Output":"no login with (hidden)"}]`) {
 		t.Errorf("%d %s", w.Code, w.Body)
 	}
 }
