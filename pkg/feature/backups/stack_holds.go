@@ -21,8 +21,9 @@ func membersOf(snap *api.Snapshot, stack string) []*api.Service {
 // isMigration reports whether services wait for svc to complete. That includes the steps of pre_start.
 func isMigration(snap *api.Snapshot, svc *api.Service) bool { return len(snap.Awaiting(svc)) > 0 }
 
-// planServiceHolds holds the services of each stack whose data is being exchanged. After a failure, the holds end at
-// once. Otherwise each lasts until its service's dependencies are met, which may be after the transfer's record has gone.
+// planServiceHolds holds the services of each stack whose data is being exchanged. Each hold then lasts until its
+// service's dependencies are met, which may be after the transfer's record has gone. After a failure, only the holds stay
+// that an earlier restore has left.
 func planServiceHolds(snap *api.Snapshot, transfers map[string]*api.Transfer) (changes []api.Change) {
 	stored, err := api.ServiceHolds.All(snap)
 	if err != nil {
@@ -37,7 +38,11 @@ func planServiceHolds(snap *api.Snapshot, transfers map[string]*api.Transfer) (c
 			continue
 		}
 		for _, svc := range membersOf(snap, t.Stack.Into) {
-			put(string(svc.ID), &api.ServiceHold{Transfer: t.ID, Reason: "the " + volume.Describe(t)})
+			hold := &api.ServiceHold{Transfer: t.ID, Reason: "the " + volume.Describe(t)}
+			if earlier := stored[string(svc.ID)]; earlier != nil {
+				hold.Awaits = earlier.Awaits
+			}
+			put(string(svc.ID), hold)
 			delete(stored, string(svc.ID))
 		}
 	}
@@ -45,9 +50,9 @@ func planServiceHolds(snap *api.Snapshot, transfers map[string]*api.Transfer) (c
 	for _, id := range api.SortedKeys(stored) {
 		hold, svc := stored[id], snap.Services[api.ServiceID(id)]
 		t := transfers[hold.Transfer]
-		hasFailed := t != nil && t.Phase == api.TransferFailed
+		isVoid := t != nil && t.Phase == api.TransferFailed && hold.Awaits == ""
 		hold.Awaits = ""
-		if svc != nil && !hasFailed {
+		if svc != nil && !isVoid {
 			hold.Awaits = order.Unreached(snap, svc)
 		}
 		if hold.Awaits == "" {

@@ -82,6 +82,9 @@ func (s *server) editTransfer(ctx context.Context, id string, phase api.Transfer
 
 // advance gives a transfer the phase that follows its present one, and returns the changes that go with that.
 func advance(snap *api.Snapshot, t *api.Transfer, failure error, now time.Time) []api.Change {
+	if leaveOutGivenUp(snap, t) {
+		return nil // the phase is repeated for the other volumes
+	}
 	if failure == nil {
 		failure = checkViable(snap, t)
 	}
@@ -120,13 +123,37 @@ func fail(snap *api.Snapshot, t *api.Transfer, why string, now time.Time) (chang
 // given up: the tasks could find old content in one volume and new content in another.
 func mustFinish(snap *api.Snapshot, t *api.Transfer) bool {
 	return t.Phase == api.TransferInstalling && slices.ContainsFunc(t.Volumes, func(v api.TransferVolume) bool {
-		to := t.TargetOf(v)
-		if v.From != to || snap.Nodes[to] == nil {
-			return false
-		}
-		abandoned := func(c volume.Copy) bool { return c.Node == to && c.Abandoned && slices.Contains(v.Slots, c.Slot) }
-		return !slices.ContainsFunc(volume.Read(snap).Get(v.Name).Copies, abandoned)
+		return v.From == t.TargetOf(v) && !isGivenUp(snap, t, v)
 	})
+}
+
+// isGivenUp reports whether a volume's target has been removed, or its copy there abandoned.
+func isGivenUp(snap *api.Snapshot, t *api.Transfer, v api.TransferVolume) bool {
+	to := t.TargetOf(v)
+	abandoned := func(c volume.Copy) bool { return c.Node == to && c.Abandoned && slices.Contains(v.Slots, c.Slot) }
+	return snap.Nodes[to] == nil || slices.ContainsFunc(volume.Read(snap).Get(v.Name).Copies, abandoned)
+}
+
+// leaveOutGivenUp takes the volumes of lost targets out of a stack's restore that must finish on other nodes. It would
+// wait for them without end. The result reports whether t has changed.
+func leaveOutGivenUp(snap *api.Snapshot, t *api.Transfer) bool {
+	if t.Stack == nil || !mustFinish(snap, t) {
+		return false
+	}
+	var rest []api.TransferVolume
+	for _, v := range t.Volumes {
+		v.To, v.ToName = t.TargetOf(v), t.TargetName(v)
+		if volume.IsReady(snap, v.To) || !isGivenUp(snap, t, v) {
+			rest = append(rest, v)
+		} else {
+			t.Warnings = append(t.Warnings, fmt.Sprintf("%s was not restored, because node %s is lost: repeat the restore", v.Name, v.ToName))
+		}
+	}
+	if len(rest) == len(t.Volumes) {
+		return false
+	}
+	t.Volumes, t.To, t.ToName = rest, rest[0].To, rest[0].ToName
+	return true
 }
 
 // hasGoneBack reports whether the cluster was recovered or restored after a transfer had begun.
