@@ -49,7 +49,7 @@ var Additions = []Addition{
 		},
 	},
 	{
-		// It may be stored: 0.6.0 drops the name, and the compose files that have it are then refused.
+		// It may be stored: 0.6.0 ignores the name's record, and keeps it for the next upgrade.
 		Name: "a cluster's `--name`",
 		Request: func(request any) bool {
 			update, is := request.(*UpdateClusterRequest)

@@ -9,8 +9,6 @@ import (
 type Cluster struct {
 	Meta Meta   `json:"meta"`
 	ID   string `json:"id"`
-	// Name is what compose files call the cluster, besides its ID. It is empty until an admin gives one.
-	Name string `json:"name,omitempty"`
 
 	FounderFormat Format `json:"founderFormat,omitempty"` // see FounderFormatFor06
 

@@ -2,6 +2,7 @@ package control
 
 import (
 	"bytes"
+	"encoding/json"
 	"net/netip"
 	"strings"
 	"testing"
@@ -136,5 +137,23 @@ func TestReportReturnsGossipKeys(t *testing.T) {
 	}
 	if status := must(s.Settings.ClusterSettings(t.Context(), &api.Empty{})); status.Gossip != api.GossipTakes {
 		t.Errorf("shown: %+v", status)
+	}
+}
+
+// A leader of 0.6.0 stores the cluster object without the fields that it does not know, but keeps all records.
+func TestClusterNameOutlastsAnOldLeader(t *testing.T) {
+	s := newSite(t)
+	must(s.Settings.UpdateCluster(t.Context(), &api.UpdateClusterRequest{Name: new("production")}))
+	var rewritten api.Cluster
+	stored := bytes.Replace(must(json.Marshal(s.Replica.Snapshot().Cluster)), []byte(`"name":`), []byte(`"unknown":`), 1)
+	if err := json.Unmarshal(stored, &rewritten); err != nil {
+		t.Fatal(err)
+	}
+	must(s.Replica.Commit(deadline(t), []api.Change{{Cluster: &rewritten}}))
+	for _, want := range []string{"production", ""} {
+		if got := must(s.Settings.ClusterSettings(t.Context(), &api.Empty{})).Name; got != want {
+			t.Errorf("the cluster's name is %q, want %q", got, want)
+		}
+		must(s.Settings.UpdateCluster(t.Context(), &api.UpdateClusterRequest{Name: new("")}))
 	}
 }

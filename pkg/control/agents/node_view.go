@@ -31,7 +31,7 @@ func commonView(c api.Change) api.Change {
 
 func clusterView(c *api.Cluster) *api.Cluster {
 	view := &api.Cluster{
-		Meta: c.Meta, ID: c.ID, Name: c.Name, Epoch: c.Epoch, Pool: c.Pool, AddrCursor: c.AddrCursor, Return: c.Return, LeaseTimeout: c.LeaseTimeout,
+		Meta: c.Meta, ID: c.ID, Epoch: c.Epoch, Pool: c.Pool, AddrCursor: c.AddrCursor, Return: c.Return, LeaseTimeout: c.LeaseTimeout,
 		Authority: authorityView(c.Authority), CertificateLife: c.CertificateLife, Distrust: c.Distrust,
 		TunnelEpoch: c.TunnelEpoch, TunnelStep: c.TunnelStep, Departing: c.Departing, MetricsAllow: c.MetricsAllow,
 	}
