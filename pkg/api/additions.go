@@ -59,8 +59,15 @@ var Additions = []Addition{
 	{
 		Name: "`orch node rm --drain`",
 		Request: func(request any) bool {
-			remove, is := request.(*RemoveNodeRequest)
-			return is && (remove.Leave || remove.DryRun)
+			switch r := request.(type) {
+			case *RemoveNodeRequest:
+				return r.Leave || r.DryRun
+			case *UpdateNodeRequest:
+				return r.Retire
+			case *PlanRequest:
+				return slices.ContainsFunc(r.UpdateNodes, func(u UpdateNodeRequest) bool { return u.Retire })
+			}
+			return false
 		},
 	},
 	{

@@ -28,6 +28,7 @@ func (e UpdateNode) apply(p *Plan) error {
 	if e.Availability != "" {
 		next.Rebalance = node.Rebalance || node.Availability != api.AvailabilityActive && e.Availability == api.AvailabilityActive
 		next.Availability = e.Availability
+		next.Retiring = e.Retire && e.Availability == api.AvailabilityDrain
 	}
 	next.Labels = changedLabels(changedLabels(node.Labels, e.AddLabels, nil), nil, e.RemoveLabels)
 	p.Add(api.Change{Node: &next})

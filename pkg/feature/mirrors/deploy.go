@@ -21,6 +21,9 @@ func checkDeploy(p *change.Plan) error {
 	if err := checkMirrors(p, asked); err != nil {
 		return err
 	}
+	if err := checkRetirement(p); err != nil {
+		return err
+	}
 	findLapses(p)
 	// So a deploy waits for a restart that its mirrors need, and a drain finds at once which copies stay.
 	if len(asked) > 0 || slices.ContainsFunc(p.Edits(), isDrain) {
@@ -44,6 +47,22 @@ func checkMirrors(p *change.Plan, asked []string) error {
 			if err := g.check(p, m, isAsked); err != nil {
 				return err
 			}
+		}
+	}
+	return nil
+}
+
+// checkRetirement refuses to retire a node unless each mirror can have its copies on two other nodes.
+func checkRetirement(p *change.Plan) error {
+	retires := func(c api.Change) bool { return c.Node != nil && c.Node.Retiring && c.Node.Info.MayMirror() }
+	if !slices.ContainsFunc(p.Edits(), isDrain) || !slices.ContainsFunc(p.Changes, retires) {
+		return nil
+	}
+	for _, g := range newPlanner(p.After()).groups() {
+		made := slices.IndexFunc(g.members, func(m *api.Mirror) bool { return m.Made })
+		if s := g.surveyNodes(); made >= 0 && s.suitable < 2 {
+			return api.Errorf(api.CodeConflict, "nothing was changed, because fewer than two nodes would be left for the mirror %s%s. "+
+				"First add a node, or keep one copy with `orch volume unmirror %[1]s`", g.members[made].Volume, s.objections)
 		}
 	}
 	return nil

@@ -107,7 +107,7 @@ func (d *drain) run(cmd *cobra.Command, c *cli.Daemon, change api.UpdateNodeRequ
 	}
 	var failed []error
 	for _, node := range nodes {
-		failed = append(failed, awaitDrain(cmd, c, node), awaitHooks(cmd, c, node))
+		failed = append(failed, d.await(cmd, c, node), awaitHooks(cmd, c, node))
 		if cmd.Context().Err() != nil {
 			return errors.Join(failed...)
 		}
@@ -190,10 +190,10 @@ func downUntil(plan *api.Plan) string {
 	return strings.Join(slices.Compact(lines), "\n")
 }
 
-// awaitDrain shows what is left of a node's drain, until it is complete. It fails if a moved task does not become ready,
+// await shows what is left of a node's drain, until it is complete. It fails if a moved task does not become ready,
 // if only tasks are left that no other node can take, or if another command ends the drain.
-func awaitDrain(cmd *cobra.Command, c *cli.Daemon, node string) error {
-	w := &drainWatch{cmd: cmd, daemon: c, node: node, mirrors: volumecmd.MirrorWatch{Daemon: c}}
+func (d *drain) await(cmd *cobra.Command, c *cli.Daemon, node string) error {
+	w := &drainWatch{cmd: cmd, daemon: c, node: node, mirrors: volumecmd.MirrorWatch{Daemon: c, IsFinal: d.isFinal}}
 	err := cli.Follow(cmd, w.poll)
 	for _, line := range w.details {
 		fmt.Fprintln(cmd.OutOrStdout(), line)
@@ -354,7 +354,7 @@ const hookAttempts = 3
 // awaitHooks waits until no address hook sends clients to a drained node, so that the user can switch it off.
 func awaitHooks(cmd *cobra.Command, c *cli.Daemon, node string) error {
 	if errors.Is(cmd.Context().Err(), context.Canceled) {
-		return nil // awaitDrain has reported the interrupt
+		return nil // await has reported the interrupt
 	}
 	return cli.Follow(cmd, func() (string, bool, error) {
 		services, err := cli.Call(cmd, c, api.CallServices, &api.ServicesRequest{})

@@ -111,9 +111,9 @@ func chooseSuccessor(leaving *api.NodeEntry, all []api.NodeEntry) (*api.NodeEntr
 		"To go on with fewer managers, run `orch node demote %[1]s`", leaving.Hostname, managers)
 }
 
-// checkDrain refuses a node with a volume or a task that cannot move.
+// checkDrain refuses a node with a volume, a mirror or a task that cannot move.
 func (r *retirement) checkDrain() error {
-	changes := []api.UpdateNodeRequest{{Node: r.ref, Availability: api.AvailabilityDrain}}
+	changes := []api.UpdateNodeRequest{{Node: r.ref, Availability: api.AvailabilityDrain, Retire: true}}
 	if r.successor != nil { // constraints may name the role
 		changes = append(changes, api.UpdateNodeRequest{Node: string(r.successor.ID), Role: api.RoleManager})
 	}
@@ -147,7 +147,7 @@ func (r *retirement) run() error {
 		return err
 	}
 	d := drain{moveVolumes: true, isFinal: true}
-	if err := d.run(r.cmd, r.daemon, api.UpdateNodeRequest{Availability: api.AvailabilityDrain}, []string{r.ref}); err != nil {
+	if err := d.run(r.cmd, r.daemon, api.UpdateNodeRequest{Availability: api.AvailabilityDrain, Retire: true}, []string{r.ref}); err != nil {
 		return err
 	}
 	if err := r.leave(); err != nil {

@@ -23,6 +23,8 @@ const (
 // MirrorWatch follows the mirrors of one drained node.
 type MirrorWatch struct {
 	Daemon *cli.Daemon
+	// IsFinal: the node leaves afterwards. Left then waits until each mirror has two current copies on other nodes.
+	IsFinal bool
 
 	copies                           mirrorCopies // of the last look
 	stuckSince, staleSince, lastMove time.Time
@@ -100,6 +102,9 @@ func (w *MirrorWatch) Left(cmd *cobra.Command, drained *api.Node) (string, error
 		return "", err
 	}
 	primaries := w.copies.on(drained.Hostname).primaries()
+	if len(primaries) == 0 && w.IsFinal {
+		return w.refilling(drained.Hostname)
+	}
 	if len(primaries) == 0 {
 		return w.catchingUp(drained.Hostname), nil
 	}
@@ -141,6 +146,32 @@ func (w *MirrorWatch) catchingUp(hostname string) string {
 		}
 	}
 	return ""
+}
+
+// refilling names a mirror that lacks two current copies on other nodes, or returns "". It fails if no such copy is
+// being filled. All mirrors count: a node no longer shows a copy that it has just given up.
+func (w *MirrorWatch) refilling(hostname string) (string, error) {
+	elsewhere := w.copies.where(func(v api.VolumeEntry) bool { return v.Node != hostname })
+	lacking := slices.DeleteFunc(w.copies.names(), func(name string) bool {
+		current := elsewhere.of(name).where(func(v api.VolumeEntry) bool { return v.State == api.CopyCurrent || v.State == api.CopyMirror })
+		return len(current) >= 2
+	})
+	if len(lacking) == 0 {
+		return "", nil
+	}
+	for _, v := range elsewhere {
+		if v.State == api.CopyJoining && v.Problem == "" {
+			w.staleSince = time.Time{}
+			return fmt.Sprintf("%s: waiting for the new copy of the mirror %s on %s (%s)", hostname, v.Name, v.Node, v.Mirror), nil
+		}
+	}
+	if w.staleSince.IsZero() {
+		w.staleSince = time.Now()
+	}
+	if time.Since(w.staleSince) > stuckPatience {
+		return "", fmt.Errorf("%s is drained, but stays in the cluster: the mirror %s gets no two current copies on other nodes. `orch doctor` says why", hostname, lacking[0])
+	}
+	return fmt.Sprintf("%s: waiting for two current copies of the mirror %s on other nodes", hostname, lacking[0]), nil
 }
 
 // obstacle says why the primaries do not move, and what to do; "" if they may be moving.
