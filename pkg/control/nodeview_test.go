@@ -118,13 +118,18 @@ func TestWhoSeesWhat(t *testing.T) {
 	s := newSite(t)
 	owner, other := s.member(t, api.RoleWorker), s.member(t, api.RoleWorker)
 	viewer := s.client(must(s.addUser(t, api.AddUserRequest{Name: "vera", Role: api.UserViewer}))).Client
+	for _, n := range api.Sorted(s.Replica.Snapshot().Nodes) { // the planted state has the additions of this release
+		upgraded := *n
+		upgraded.Info.Protocol = api.ThisProtocol
+		must(s.Replica.Commit(deadline(t), []api.Change{{Node: &upgraded}}))
+	}
 	before, values, cluster := s.Replica.Index(), make(plantedTexts), *s.Replica.Snapshot().Cluster
 	web := planting(values, &api.Service{ID: "web", Spec: api.ServiceSpec{Name: "blog_web", Mode: api.ModeReplicated}})
 	web.Spec.PreStartStep = nil // any change would remove a step without its service; Previous keeps the field
 	must(s.Replica.Commit(deadline(t), []api.Change{
 		{Cluster: planting(values, &cluster)},
 		{Record: &api.Record{Kind: api.ListKind, ID: plantedList, Value: json.RawMessage("{}")}},
-		{Node: planting(values, &api.Node{ID: "n1", Hostname: "other-node", Role: api.RoleWorker})},
+		{Node: planting(values, &api.Node{ID: "n1", Hostname: "other-node", Role: api.RoleWorker, Info: api.NodeInfo{Protocol: api.ThisProtocol}})},
 		{Network: planting(values, &api.Network{ID: "net"})},
 		{Service: web},
 		{File: planting(values, &api.File{ID: "f1", Class: api.ClassSecret, Name: "secret-file"})},
