@@ -117,8 +117,8 @@ func (f *logFilter) follow(ctx context.Context, client *rpc.Client, out *stream)
 	}
 }
 
-// read calls each for the matching lines of the output.
-func (f *logFilter) read(ctx context.Context, client *rpc.Client, each func(logLine)) error {
+// options returns the request for the output. The nodes search it, and so also find the tasks that have ended days ago.
+func (f *logFilter) options() api.LogOptions {
 	options := api.LogOptions{Follow: true, Tail: tailLines}
 	if f.search != "" || f.show == showErrors || !f.after.IsZero() {
 		options.Tail = searchLines
@@ -126,12 +126,20 @@ func (f *logFilter) read(ctx context.Context, client *rpc.Client, each func(logL
 	if !f.after.IsZero() {
 		options.Since = f.after.Add(-clockSkew) // the browser drops the lines that it has
 	}
+	if !f.show.access() { // the page words a request in its own way
+		options.Grep = patternOf(f.search)
+	}
+	return options
+}
+
+// read calls each for the matching lines of the output.
+func (f *logFilter) read(ctx context.Context, client *rpc.Client, each func(logLine)) error {
 	split := &lineSplitter{show: f.show, search: searchFor(f.search), each: each, begun: make(map[lineSource]*api.LogChunk)}
 	defer split.flush()
 	if f.stack != "" && f.show.access() {
 		return api.Errorf(api.CodeInvalid, "Requests are logged for each service: choose a service instead of a stack.")
 	}
-	return resume.Logs(ctx, options, nil, func(ctx context.Context, options api.LogOptions, each func(*api.LogChunk) error) error {
+	return resume.Logs(ctx, f.options(), nil, func(ctx context.Context, options api.LogOptions, each func(*api.LogChunk) error) error {
 		if f.stack != "" {
 			return rpc.Follow(ctx, client, api.CallStackLogs, &api.StackLogsRequest{Stack: f.stack, Options: options}, each)
 		}
@@ -200,13 +208,21 @@ func (s *lineSplitter) emit(line *api.LogChunk) {
 // isNotice reports whether orch has written a line, to say that output is missing. No search hides that.
 func isNotice(line *api.LogChunk) bool { return line.Notice || (line.Stderr && line.At.IsZero()) }
 
+// patternOf returns the regular expression that finds a text in any case; "" for a blank text.
+func patternOf(search string) string {
+	if search = strings.TrimSpace(strings.ToValidUTF8(search, "")); search == "" {
+		return ""
+	}
+	return "(?i)" + regexp.QuoteMeta(search)
+}
+
 // searchFor returns a function that splits a text at the occurrences of search, in any case. It returns
 // nil for a text without one.
 func searchFor(search string) func(text string) []textPart {
-	if search = strings.TrimSpace(strings.ToValidUTF8(search, "")); search == "" {
+	if patternOf(search) == "" {
 		return func(text string) []textPart { return []textPart{{Text: text}} }
 	}
-	pattern := regexp.MustCompile("(?i)" + regexp.QuoteMeta(search))
+	pattern := regexp.MustCompile(patternOf(search))
 	return func(text string) (parts []textPart) {
 		from := 0
 		for _, at := range pattern.FindAllStringIndex(text, maxMarks) {
