@@ -168,6 +168,7 @@ func planService(k known, stack string, spec api.ServiceSpec, newID func() strin
 		switch {
 		case old.PausedByErrors():
 			return old, api.ActionUnchanged, nil
+		case gaveUp && len(k.Awaiting(old)) > 0: // only as a new version does a migration wait for this deploy's database
 		case old.Update.Paused():
 			return steer(k.Snapshot, old, api.SteerResume, now)
 		case !gaveUp && !k.waitsForUndone(old):

@@ -180,3 +180,28 @@ func TestRollbackHoldsOnlyTheNextMigration(t *testing.T) {
 		})
 	}
 }
+
+// The deploy that mends the database also repeats the failed migration.
+func TestRepeatedMigrationWaitsForItsMendedDatabase(t *testing.T) {
+	for form := range migrationForms {
+		t.Run(form, func(t *testing.T) {
+			c := newMidMigration(t, form)
+			c.completeAll()
+			c.until = c.now.Add(time.Second) // a failure within monitor pauses the update
+			c.do(c.version("migrate", 2))
+			for _, task := range api.Sorted(c.running) {
+				if task.Migration {
+					c.report(c.snap().Tasks[task.ID], api.TaskStatus{State: api.TaskFailed, ExitCode: 1})
+				}
+			}
+			c.settle()
+			var order []string
+			c.started = func(task *api.Task) { order = append(order, task.Spec.Image) }
+			c.until = c.now.Add(time.Minute)
+			c.do(c.withDB("migrate", 2, 2))
+			if !slices.Equal(order, []string{"store:2", "app:2"}) {
+				t.Errorf("these images have started: %q", order)
+			}
+		})
+	}
+}
