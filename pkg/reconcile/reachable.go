@@ -45,10 +45,7 @@ func demandReachable(snap *api.Snapshot, changes []api.Change) {
 
 // mayBeJudged reports whether a new task can get one of the marks. svc may be nil.
 func mayBeJudged(svc *api.Service, t *api.Task) bool {
-	if svc == nil || t.SpecVersion != svc.SpecVersion || t.Spec.NetworkMode != "" {
-		return false
-	}
-	return updates(svc) || hasClients(svc)
+	return svc != nil && t.SpecVersion == svc.SpecVersion && t.Spec.NetworkMode == ""
 }
 
 // hasClients reports whether a service has published ports or routes.

@@ -108,7 +108,7 @@ func TestOpensNoPort(t *testing.T) {
 		"it has listened since":  {earlier: []*api.Task{worker, server}},
 		"another command":        {earlier: []*api.Task{worker}, command: []string{"serve"}},
 	} {
-		svc := &api.Service{ID: "web", SpecVersion: 4, Update: &api.UpdateStatus{State: api.UpdateRunning}}
+		svc := &api.Service{ID: "web", SpecVersion: 4}
 		state := []api.Change{{Service: svc}}
 		for i, earlier := range tt.earlier {
 			task := *earlier
