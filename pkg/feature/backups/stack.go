@@ -181,11 +181,7 @@ func checkDirection(snap *api.Snapshot, t *api.Transfer, consent api.Consent, dr
 		return nil
 	}
 	c, id := newCatalog(snap), api.LapseID("overwrite:"+t.Stack.Into)
-	isBackedUp := func(name string) bool {
-		_, hasPolicy := c.policies[name]
-		return hasPolicy || slices.ContainsFunc(c.backupsFor(name), func(b *api.VolumeBackup) bool { return !c.isForeign(b) })
-	}
-	if !slices.ContainsFunc(volume.Names(t), isBackedUp) || slices.Contains(consent.Accepted, id) {
+	if !slices.ContainsFunc(volume.Names(t), c.isBackedUp) || slices.Contains(consent.Accepted, id) {
 		return nil
 	}
 	doubt := fmt.Sprintf("stack %s has backups of its own, so it may be production", t.Stack.Into)

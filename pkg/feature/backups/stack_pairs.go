@@ -94,13 +94,36 @@ func (c *catalog) pair(req api.StackRestore, at time.Time) (*pairing, error) {
 		p.settle(nil, from)
 	}
 	if len(p.problems) > 0 {
-		return nil, api.Errorf(api.CodeConflict, "nothing was changed, because stack %s would get only a part of the data of %s:\n  %s\nTo restore the other volumes, add --except %s",
-			req.Into, req.From, strings.Join(p.problems, "\n  "), strings.Join(p.toExcept, " --except "))
+		return nil, p.refusal()
 	}
 	if len(p.backups) == 0 {
 		return nil, api.Errorf(api.CodeInvalid, "all volumes of stack %s are left out, so there is nothing to restore", req.Into)
 	}
 	return p, nil
+}
+
+// refusal lists the problems. It advises --except only if a volume would be left to restore.
+func (p *pairing) refusal() error {
+	problems := strings.Join(p.problems, "\n  ")
+	if len(p.backups) > 0 {
+		return api.Errorf(api.CodeConflict, "nothing was changed, because stack %s would get only a part of the data of %s:\n  %s\nTo restore the other volumes, add --except %s",
+			p.Into, p.From, problems, strings.Join(p.toExcept, " --except "))
+	}
+	if isLocal(p.snap, &p.StackRestore) && !p.hasBackups(p.From) && p.hasBackups(p.Into) {
+		problems += fmt.Sprintf("\nOnly stack %s has backups, so the arguments may be swapped: `%s` replaces the data of %s", p.Into, stackCommand(p.From, p.Into), p.From)
+	}
+	return api.Errorf(api.CodeConflict, "nothing was changed, because no volume of stack %s can be restored from %s:\n  %s", p.Into, p.From, problems)
+}
+
+// hasBackups reports whether a volume of a deployed stack is backed up.
+func (c *catalog) hasBackups(stack string) bool {
+	return slices.ContainsFunc(c.volumesOf(stack), func(v *stackVolume) bool { return c.isBackedUp(v.name) })
+}
+
+// isBackedUp reports whether a volume has a policy, or backups that this cluster has made.
+func (c *catalog) isBackedUp(name string) bool {
+	_, hasPolicy := c.policies[name]
+	return hasPolicy || slices.ContainsFunc(c.backupsFor(name), func(b *api.VolumeBackup) bool { return !c.isForeign(b) })
 }
 
 // isLocal reports whether the source of a restore is deployed in this cluster. No other cluster's backups count then.

@@ -262,6 +262,20 @@ func TestStackRestoreRefusals(t *testing.T) {
 	}
 }
 
+func TestRefusalWithoutAnyVolumeToRestore(t *testing.T) {
+	c := twoStacks(t, production, stagingApp)
+	swapped := api.TransferRequest{Kind: api.TransferRestore, Stack: &api.StackRestore{Into: "shop", From: "staging"}}
+	early := intoStaging()
+	early.At = c.now.Add(-24 * time.Hour)
+	for isSwapped, req := range map[bool]api.TransferRequest{true: swapped, false: early} {
+		_, err := c.start(req)
+		wantRefusal(t, err, "can be restored")
+		if text := fmt.Sprint(err); strings.Contains(text, "--except") || strings.Contains(text, "may be swapped") != isSwapped {
+			t.Errorf("swapped: %v: %s", isSwapped, text)
+		}
+	}
+}
+
 // If both stacks have backups, swapped names would overwrite production.
 func TestSwappedStacksNeedConsent(t *testing.T) {
 	needs := func(c *cluster, into, from string) []api.LapseID {
