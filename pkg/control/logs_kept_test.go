@@ -95,8 +95,8 @@ func TestLogsNameMissingNodes(t *testing.T) {
 	}))
 	got, err := s.logsOf(t, api.ServiceLogsRequest{Service: "a_b_web", Options: api.LogOptions{Grep: "nothing", Since: time.Unix(10, 0)}})
 	want := []string{
-		"orch: older output may be missing: node n2 is down",
-		"orch: older output may be missing: node n3 runs orch 0.6.0, which keeps only the last five tasks of a replica",
+		"orch: output may be missing: node n2 is down",
+		"orch: output may be missing: node n3 runs orch 0.6.0, which keeps only the last five tasks of a replica",
 	}
 	if diff := cmp.Diff(want, got); err != nil || diff != "" {
 		t.Errorf("%v (-want +got):\n%s", err, diff)
@@ -135,7 +135,7 @@ func TestLogsNameRemovedNodes(t *testing.T) {
 		must(s.Replica.Commit(deadline(t), record))
 	}
 	s.kept.Gone = nil
-	const lacks = "orch: older output may be missing: "
+	const lacks = "orch: output may be missing: "
 	for since, want := range map[time.Time][]string{
 		{}:                         {lacks + "nodes n2, n3 were removed"},
 		now.Add(-90 * time.Minute): {lacks + "node n2 was removed"},
@@ -153,5 +153,24 @@ func TestLogsOfARemovedServiceNameTheCommand(t *testing.T) {
 	_, err := newSiteWithOldLogs(t).logsOf(t, api.ServiceLogsRequest{Service: "a_old"})
 	if api.CodeOf(err) != api.CodeNotFound || !strings.Contains(err.Error(), "orch stack logs") {
 		t.Error(err)
+	}
+}
+
+// removeNode commits the record of a node that was removed just now.
+func (s *site) removeNode(t *testing.T, id, host string) {
+	must(s.Replica.Commit(deadline(t), must(api.RemovedNodes.Put(s.Replica.Snapshot(), id, &api.RemovedNode{Hostname: host, RemovedAt: s.Observe.Now()}))))
+}
+
+// `orch http paths` and `--access` say that a removed node has taken its requests with it.
+func TestAccessLogNamesRemovedNodes(t *testing.T) {
+	s, web := newLogSite(t), spec("a_web")
+	web.HTTP = []api.HTTPRoute{{Host: "a.example", Port: 80}}
+	must(s.Replica.Commit(deadline(t), []api.Change{
+		{Service: &api.Service{ID: "web", Stack: "a", Spec: web}}, {Service: &api.Service{ID: "door", Spec: api.ServiceSpec{Name: api.DoorServiceName}}},
+	}))
+	s.removeNode(t, "2", "n2")
+	got, err := s.logsOf(t, api.ServiceLogsRequest{Service: "a_web", Access: true, Options: api.LogOptions{Since: s.Observe.Now().Add(-time.Hour)}})
+	if diff := cmp.Diff([]string{"orch: requests may be missing: node n2 was removed"}, got); err != nil || diff != "" {
+		t.Errorf("%v (-want +got):\n%s", err, diff)
 	}
 }

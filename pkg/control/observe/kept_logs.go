@@ -39,14 +39,18 @@ func (s *Server) askKept(ctx context.Context, stack string, services []string, o
 	if len(services) == 1 {
 		subject = services[0]
 	}
+	missing := "output may be missing: "
+	if options.Access != "" {
+		missing = "requests may be missing: "
+	}
 	lacks := func(host, why string) {
-		kept.unknown = append(kept.unknown, notice(subject, host, fmt.Sprintf("older output may be missing: node %s %s", host, why)))
+		kept.unknown = append(kept.unknown, notice(subject, host, missing+"node "+host+" "+why))
 	}
 	snap := s.Replica.Snapshot()
 	if hosts := removedSince(snap, beginOf(options, s.Now())); len(hosts) == 1 {
 		lacks(hosts[0], "was removed")
 	} else if len(hosts) > 1 {
-		kept.unknown = append(kept.unknown, notice(subject, hosts[0], "older output may be missing: nodes "+strings.Join(hosts, ", ")+" were removed"))
+		kept.unknown = append(kept.unknown, notice(subject, hosts[0], missing+"nodes "+strings.Join(hosts, ", ")+" were removed"))
 	}
 	var asked []*api.Node
 	for _, node := range find.Nodes(snap) {
