@@ -106,7 +106,7 @@ func TestLogsOfTasksThatHaveEnded(t *testing.T) {
 	shows(at, last)
 	shows(at.Add(time.Second))
 	ended("a", "gone")
-	shows(at, "blog_job.1@node gone, which was removed no output is left; the task ended: exited with code 1: a\n")
+	shows(at, "blog_job.1@gone cannot read the output on node gone: the node was removed; the task ended: exited with code 1: a\n")
 }
 
 // Global services' tasks are named after their nodes.

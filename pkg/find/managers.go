@@ -19,7 +19,18 @@ func Hostname(snap *api.Snapshot, id api.NodeID) string {
 	if n := snap.Nodes[id]; n != nil {
 		return n.Hostname
 	}
-	return "node " + string(id) + ", which was removed"
+	return "node " + LastHostname(snap, id) + ", which was removed"
+}
+
+// LastHostname returns the hostname of a member or a removed node. It returns the ID of a node that the cluster has forgotten.
+func LastHostname(snap *api.Snapshot, id api.NodeID) string {
+	if n := snap.Nodes[id]; n != nil {
+		return n.Hostname
+	}
+	if removed, err := api.RemovedNodes.Get(snap, string(id)); err == nil && removed != nil {
+		return removed.Hostname
+	}
+	return string(id)
 }
 
 // NodeRef returns the word by which a command finds a node. That is its name, or its ID if another node has that name too.

@@ -19,6 +19,7 @@ type keptLogs struct {
 	tasks   []*api.Task        // with only the fields that a node knows
 	gone    map[string]goneLog // by service: the latest output that a node has removed
 	unknown []*api.LogChunk    // notices about nodes that have not answered, or were removed
+	absent  []api.NodeID       // the nodes that unknown calls down or removed
 }
 
 type goneLog struct {
@@ -47,7 +48,8 @@ func (s *Server) askKept(ctx context.Context, stack string, services []string, o
 		kept.unknown = append(kept.unknown, notice(subject, host, missing+"node "+host+" "+why))
 	}
 	snap := s.Replica.Snapshot()
-	if hosts := removedSince(snap, beginOf(options, s.Now())); len(hosts) == 1 {
+	var hosts []string
+	if kept.absent, hosts = removedSince(snap, beginOf(options, s.Now())); len(hosts) == 1 {
 		lacks(hosts[0], "was removed")
 	} else if len(hosts) > 1 {
 		kept.unknown = append(kept.unknown, notice(subject, hosts[0], missing+"nodes "+strings.Join(hosts, ", ")+" were removed"))
@@ -57,6 +59,7 @@ func (s *Server) askKept(ctx context.Context, stack string, services []string, o
 		switch {
 		case node.State == api.NodeDown:
 			lacks(node.Hostname, "is down")
+			kept.absent = append(kept.absent, node.ID)
 		case node.Info.Speaks() < api.ThisProtocol:
 			lacks(node.Hostname, "runs orch "+api.OldestRelease+", which keeps only the last five tasks of a replica")
 		default:
@@ -89,16 +92,16 @@ func beginOf(options api.LogOptions, now time.Time) time.Time {
 	return cmp.Or(options.Since, cmp.Or(options.Until, now).AddDate(0, 0, -api.KeptLogDays))
 }
 
-// removedSince returns the sorted hostnames of the nodes that were removed after a time. Their output went with them.
-func removedSince(snap *api.Snapshot, since time.Time) (hosts []string) {
+// removedSince returns the nodes that were removed after a time, and their sorted hostnames. Their output went with them.
+func removedSince(snap *api.Snapshot, since time.Time) (ids []api.NodeID, hosts []string) {
 	removed, _ := api.RemovedNodes.All(snap) // fails only if a newer version has written them
-	for _, node := range removed {
+	for id, node := range removed {
 		if node.RemovedAt.After(since) {
-			hosts = append(hosts, node.Hostname)
+			ids, hosts = append(ids, api.NodeID(id)), append(hosts, node.Hostname)
 		}
 	}
 	slices.Sort(hosts)
-	return slices.Compact(hosts)
+	return ids, slices.Compact(hosts)
 }
 
 // knows reports whether a node has or had output of a service. The empty name stands for any service.

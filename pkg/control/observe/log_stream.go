@@ -40,6 +40,9 @@ func (s *Server) logs(ctx context.Context, subject logSubject, kept *keptLogs, o
 	g, reading := errgroup.WithContext(ctx)
 	out := &joined{Server: s, g: g, start: s.Now(), kept: kept.tasks, begun: make(map[api.TaskID]bool), idle: make(chan struct{}, 1), order: newLogOrder(send)}
 	defer out.order.timer.Stop()
+	for _, node := range kept.absent {
+		out.reported.Store(node, true)
+	}
 	if r := options.Resume; r != nil {
 		out.resume, out.start = r, out.start.Add(-r.Elapsed)
 		options.Resume = nil
@@ -64,6 +67,8 @@ type joined struct {
 	begun  map[api.TaskID]bool
 	order  *logOrder
 	idle   chan struct{} // wakes run when a reader has ended
+	// reported has the IDs of the nodes whose absence the caller knows, until they send output again.
+	reported sync.Map
 
 	mu      sync.Mutex
 	readers int
@@ -160,7 +165,10 @@ func (j *joined) add(ctx context.Context, snap *api.Snapshot, wants func(*api.Ta
 }
 
 func (j *joined) newSource(snap *api.Snapshot, t *api.Task, options api.LogOptions) *source {
-	from := &source{task: t, node: snap.Nodes[t.NodeID], name: snap.TaskName(t), host: find.Hostname(snap, t.NodeID), options: options}
+	from := &source{task: t, node: snap.Nodes[t.NodeID], name: snap.TaskName(t), host: find.LastHostname(snap, t.NodeID), options: options}
+	if from.node == nil && t.Slot == 0 {
+		from.name = t.ServiceName + "." + from.host
+	}
 	if j.resume != nil {
 		from.continueAt(j.resume.Tasks[t.ID])
 	}
@@ -263,6 +271,7 @@ func (j *joined) read(ctx context.Context, from *source, feed *logFeed) error {
 			return nil
 		}
 		from.lostAt = time.Time{}
+		j.reported.Delete(from.task.NodeID)
 		if options.Follow && !chunk.At.Before(newest) {
 			return feed.current(from.sign(chunk))
 		}
@@ -288,12 +297,16 @@ func (j *joined) replaceTail(ctx context.Context, from *source) error {
 }
 
 // report tells the caller why a task's output cannot be read. Missing output is reported only for the last task
-// of a slot. With Follow, a node that does not answer is reported once, and tried again.
+// of a slot. A node that was removed or does not answer is reported once for all its tasks. With Follow, the latter
+// is tried again.
 func (j *joined) report(from *source, feed *logFeed, err error) error {
 	text := fmt.Sprintf("cannot read the output on node %s: %v", from.host, err)
 	if api.CodeOf(err) == api.CodeNotFound {
-		if text = "no output is left"; !from.last {
+		if !from.last {
 			return nil
+		}
+		if from.node != nil {
+			text = "no output is left"
 		}
 	}
 	var at time.Time
@@ -308,6 +321,11 @@ func (j *joined) report(from *source, feed *logFeed, err error) error {
 		}
 		from.lostAt, at = j.Now(), time.Time{} // a time would move the caller's position
 		text = "node " + from.host + " does not answer; the output continues when it is back"
+	}
+	if from.node == nil || isSilence(err) {
+		if _, known := j.reported.Swap(from.task.NodeID, true); known {
+			return nil
+		}
 	}
 	return feed.say(from.sign(&api.LogChunk{Stderr: true, Notice: true, At: at, Data: []byte(text + "\n")}))
 }
@@ -337,7 +355,7 @@ var errUnfiltered = errors.New("the node does not filter")
 func (s *Server) taskLogs(ctx context.Context, from *source, options api.LogOptions, send func(*api.LogChunk) error) error {
 	switch {
 	case from.node == nil:
-		return api.Errorf(api.CodeNotFound, "its node was removed")
+		return api.Errorf(api.CodeNotFound, "the node was removed")
 	case from.node.State == api.NodeDown:
 		return errors.New("the node is down")
 	}
