@@ -28,6 +28,10 @@ func TestUnknown(t *testing.T) {
 		"xyzzy":                       "(see `orch --help`)",
 		"service ls --fromat json":    "orch service ls has no flag --fromat: did you mean --format?",
 		"node ls --frobnicate":        "has no flag --frobnicate (see `orch node ls --help`)",
+		"logs --grep x -C 20":         "give --since and --until",
+		"service logs -A3 web":        "give --since and --until",
+		"stack logs -tB 3 shop":       "give --since and --until",
+		"stack logs -z shop":          "unknown shorthand flag",
 		"node ls -z":                  "unknown shorthand flag: 'z' in -z (see `orch node ls --help`)",
 	} {
 		if out, err := orch.Output(strings.Fields(typed)...); err == nil || !strings.Contains(err.Error(), want) {

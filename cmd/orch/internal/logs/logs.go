@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/cliflag"
@@ -56,6 +58,16 @@ func (l *Flags) Define(cmd *cobra.Command) {
 	f.BoolVar(&l.noTrunc, "no-trunc", false, "add the IDs of tasks to their names")
 	f.BoolVar(&l.noTask, "no-task-ids", false, "leave out the IDs of tasks, also with --no-trunc")
 	f.BoolVar(&l.noColour, "no-color", false, "print the names of tasks without colours, as with the variable NO_COLOR")
+	cmd.SetFlagErrorFunc(flagError)
+}
+
+// flagError answers grep's flags for the lines around a match.
+func flagError(cmd *cobra.Command, err error) error {
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok && slices.Contains([]string{"A", "B", "C"}, unknown.GetSpecifiedName()) {
+		return fmt.Errorf("%s has no flag -%s. For the lines around a match, find its time with --grep and -t, and then give --since and --until without --grep",
+			cmd.CommandPath(), unknown.GetSpecifiedName())
+	}
+	return cli.FlagError(cmd, err)
 }
 
 // setTail parses --tail. 0 means all lines.
