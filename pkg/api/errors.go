@@ -63,3 +63,8 @@ func Refuse(code Code, problems []string) error {
 	}
 	return Errorf(code, "%s", strings.Join(problems, "\n"))
 }
+
+// SharedName returns the error for a name without a stack that several stacks have. kind is "service" or "job".
+func SharedName(kind, name string, fullNames []string) error {
+	return Errorf(CodeInvalid, "%d stacks have a %s %q: give its full name, %s", len(fullNames), kind, name, strings.Join(fullNames, " or "))
+}

@@ -81,19 +81,19 @@ func ServiceNamed(snap *api.Snapshot, name string) (*api.Service, error) {
 	if svc := snap.ServiceByName(name); svc != nil {
 		return svc, nil
 	}
-	var found []*api.Service
+	var found []string
 	for _, svc := range Services(snap, "") {
 		if svc.Stack != "" && svc.Spec.Name == svc.Stack+"_"+name {
-			found = append(found, svc)
+			found = append(found, svc.Spec.Name)
 		}
 	}
 	switch len(found) {
 	case 0:
 		return nil, nil
 	case 1:
-		return found[0], nil
+		return snap.ServiceByName(found[0]), nil
 	}
-	return nil, api.Errorf(api.CodeInvalid, "%d stacks have a service %q: give its full name, for example %s", len(found), name, found[0].Spec.Name)
+	return nil, api.SharedName("service", name, found)
 }
 
 // taskNamed finds a task by SERVICE.SLOT without the stack. It returns nil if there is none.

@@ -55,10 +55,13 @@ func explainName(snap *api.Snapshot, name string, acked api.Index, now time.Time
 			return nil, err // the name is ambiguous
 		}
 	}
-	if svc, task, err := find.Either(snap, name); err == nil && svc != nil { // without the stack
+	switch svc, task, err := find.Either(snap, name); { // without the stack
+	case svc != nil:
 		return whyService(snap, svc, acked, now), nil
-	} else if err == nil {
+	case task != nil:
 		return whyTask(snap, task, now), nil
+	case api.CodeOf(err) != api.CodeNotFound:
+		return nil, err
 	}
 	return nil, api.Errorf(api.CodeNotFound, "no task, service or node is called %q (see `orch service ls`, `orch service ps SERVICE` and `orch node ls`)", name)
 }

@@ -239,3 +239,16 @@ func TestKilledTaskHasCodeAndTime(t *testing.T) {
 		t.Errorf("%+v", why)
 	}
 }
+
+func TestWhyNamesTheStacksOfAShortName(t *testing.T) {
+	snap := whyState()
+	for _, stack := range []string{"notes", "staging"} {
+		snap = snap.With([]api.Change{{Service: &api.Service{ID: api.ServiceID(stack), Stack: stack, Spec: api.ServiceSpec{Name: stack + "_worker"}}}})
+	}
+	const want = `2 stacks have a service "worker": give its full name, notes_worker or staging_worker`
+	for _, name := range []string{"worker", "worker.1"} {
+		if _, err := explainName(snap, name, 0, t0); api.CodeOf(err) != api.CodeInvalid || err.Error() != want {
+			t.Errorf("%s: %v, want %s", name, err, want)
+		}
+	}
+}

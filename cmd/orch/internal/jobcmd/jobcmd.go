@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
+	"github.com/orch-dev/orch/cmd/orch/internal/lists"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -40,7 +41,7 @@ func named(cmd *cobra.Command, c *cli.Daemon, name string) (*api.ServiceEntry, e
 	case 1:
 		return &jobs[0], nil
 	}
-	return nil, fmt.Errorf("%d stacks have a job %q: give its full name, for example %s", len(jobs), name, jobs[0].Spec.Name)
+	return nil, api.SharedName("job", name, lists.Map(jobs, func(j *api.ServiceEntry) string { return j.Spec.Name }))
 }
 
 // runsOf returns the kept runs of a job, newest first.
