@@ -140,6 +140,7 @@ func newCommands(c *cli.Daemon, addCompletions func(*cobra.Command, *cli.Daemon)
 		refuseLinuxCommands(root)
 	}
 	addAliases(root)
+	stackcmd.CompleteRollbackHint(root, c)
 	root.SetCompletionCommandGroupID("other")
 	root.SetHelpCommandGroupID("other")
 	return root

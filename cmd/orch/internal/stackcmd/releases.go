@@ -14,7 +14,9 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/converge"
 	"github.com/orch-dev/orch/cmd/orch/internal/fit"
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
+	"github.com/orch-dev/orch/cmd/orch/internal/lists"
 	"github.com/orch-dev/orch/cmd/orch/internal/plans"
+	"github.com/orch-dev/orch/cmd/orch/internal/stackfiles"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
 	"github.com/orch-dev/orch/cmd/orch/internal/templates"
 	"github.com/orch-dev/orch/pkg/api"
@@ -146,8 +148,11 @@ run. By default that is the last successful release before the present one. Serv
 added since are removed. Routes keep today's protection, and the data in volumes does not go back.`,
 		Example: `  orch stack rollback --plan shop    # only show what would happen
   orch stack rollback --to 4 -m "checkout is broken" shop`,
-		Args: cli.ExactArgs(1, "the name of one stack"),
+		Args: cli.RangeArgs(0, 1, "the name of one stack"),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if len(args) == 0 { // never the directory's stack: its file may run under several names
+				return cli.WrongArgs(cmd, strings.TrimSuffix("the name of one stack: "+strings.Join(stackNames(cmd, c), " or "), ": "))
+			}
 			req := &api.RollBackStackRequest{Stack: args[0], Message: message, KeepSecrets: keepSecrets}
 			if cmd.Flags().Changed("to") {
 				if req.To, err = releaseNumber(to); err != nil {
@@ -176,4 +181,27 @@ added since are removed. Routes keep today's protection, and the data in volumes
 	plan.Define(cmd)
 	w.Define(cmd, 5*time.Minute)
 	return cli.WithAccept(cmd)
+}
+
+// stackNames returns the cluster's stacks for a hint, and none if the cluster does not answer.
+func stackNames(cmd *cobra.Command, c *cli.Daemon) []string {
+	res, _ := cli.Call(cmd, c, api.CallStacks, &api.Empty{})
+	return lists.Map(res.Stacks, func(s *api.StackEntry) string { return s.Name })
+}
+
+// CompleteRollbackHint makes the hint for the unknown command `orch rollback` name this directory's stack, if the
+// cluster has it.
+func CompleteRollbackHint(root *cobra.Command, c *cli.Daemon) {
+	complete := func(cmd *cobra.Command, unknown error) error {
+		if cmd != root || cmd.Flags().Arg(0) != "rollback" {
+			return unknown
+		}
+		stack, err := (&stackfiles.Flags{Daemon: c}).Stack(cmd)
+		if err != nil || !slices.Contains(stackNames(cmd, c), stack) {
+			return unknown
+		}
+		return fmt.Errorf("%s\n%s is this directory's stack. `orch stack ls` lists all", strings.ReplaceAll(unknown.Error(), "STACK", stack), stack)
+	}
+	root.Args = func(cmd *cobra.Command, args []string) error { return complete(cmd, cli.NoSubcommand(cmd, args)) }
+	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return complete(cmd, cli.FlagError(cmd, err)) })
 }
