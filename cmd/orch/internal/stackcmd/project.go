@@ -28,19 +28,13 @@ func NewProjectLogsCommand(c *cli.Daemon) *cobra.Command {
 // NewProjectTasksCommand returns `orch ps`, which is `orch stack ps` for the compose file's stack.
 func NewProjectTasksCommand(c *cli.Daemon) *cobra.Command {
 	var project string
-	cmd := taskcmd.NewListCommand(c, "ps [SERVICE...]", "List the tasks of this directory's stack", nil, func(service string) *api.TasksRequest {
+	cmd := taskcmd.NewCurrentListCommand(c, "ps [SERVICE...]", "List the tasks of this directory's stack", func(service string) *api.TasksRequest {
 		return &api.TasksRequest{Stack: project, Service: service}
 	})
 	cmd.Example = "  orch ps\n  orch ps --all web"
-	all := cmd.Flags().BoolP("all", "a", false, "also list the tasks that have ended or are stopping, as --filter does")
 	list := cmd.RunE
 	return forProject(cmd, c, func(stack string, services []string) error {
 		project = stack
-		if !*all && !cmd.Flags().Changed("filter") {
-			if err := cmd.Flags().Set("filter", "desired-state=running"); err != nil {
-				return err
-			}
-		}
 		if len(services) == 0 {
 			return list(cmd, []string{""})
 		}

@@ -40,12 +40,19 @@ func TestTasksOfTheProject(t *testing.T) {
 	mux := rpc.NewMux()
 	rpc.Serve(mux, api.CallTasks, func(_ context.Context, req *api.TasksRequest) (*api.TaskList, error) {
 		asked := api.TaskID(req.Stack + "/" + req.Service)
-		return &api.TaskList{Tasks: []api.TaskEntry{{Task: api.Task{ID: asked, Desired: api.DesiredRun}}, {Task: api.Task{ID: "old", Desired: api.DesiredStop}}}}, nil
+		return &api.TaskList{Tasks: []api.TaskEntry{
+			{Task: api.Task{ID: asked, Desired: api.DesiredRun}},
+			{Task: api.Task{ID: "stops", Desired: api.DesiredStop, Status: api.TaskStatus{State: api.TaskRunning}}},
+			{Task: api.Task{ID: "old", Desired: api.DesiredStop, Status: api.TaskStatus{State: api.TaskShutdown}}},
+		}}, nil
 	})
 	host := "unix://" + clitest.ServeLocal(t, mux)
 	inProject(t)
-	for args, want := range map[string]string{"": "blog/\n", "-a": "blog/\nold\n", "web blog_db": "blog/blog_web\nblog/blog_db\n"} {
-		if out, err := orch.Output(strings.Fields("--host " + host + " ps -q --no-trunc " + args)...); out != want || err != nil {
+	for args, want := range map[string]string{
+		"ps": "blog/\nstops\n", "ps -a": "blog/\nstops\nold\n", "ps web blog_db": "blog/blog_web\nstops\nblog/blog_db\n",
+		"ps -f state=shutdown": "old\n", "stack ps shop": "shop/\nstops\nold\n", "stack ps -a shop": "shop/\nstops\nold\n",
+	} {
+		if out, err := orch.Output(strings.Fields("--host " + host + " " + args + " -q --no-trunc")...); out != want || err != nil {
 			t.Errorf("%q: %q, %v; want %q", args, out, err, want)
 		}
 	}

@@ -20,6 +20,22 @@ import (
 
 // NewListCommand returns a command that lists the tasks that ask requests for each argument.
 func NewListCommand(c *cli.Daemon, use, short string, args cobra.PositionalArgs, ask func(string) *api.TasksRequest) *cobra.Command {
+	all := true
+	cmd := newListCommand(c, use, short, args, ask, &all)
+	cmd.Flags().BoolP("all", "a", false, "without effect: this list always has the tasks that have ended")
+	return cmd
+}
+
+// NewCurrentListCommand is NewListCommand without the tasks that were told to stop and have ended. --all and --filter
+// include them.
+func NewCurrentListCommand(c *cli.Daemon, use, short string, ask func(string) *api.TasksRequest) *cobra.Command {
+	var all bool
+	cmd := newListCommand(c, use, short, nil, ask, &all)
+	cmd.Flags().BoolVarP(&all, "all", "a", false, "also list earlier tasks, as --filter does")
+	return cmd
+}
+
+func newListCommand(c *cli.Daemon, use, short string, args cobra.PositionalArgs, ask func(string) *api.TasksRequest, all *bool) *cobra.Command {
 	get := table.OfEach(func(cmd *cobra.Command, name string) ([]api.TaskEntry, error) { return cli.Tasks(cmd, c, ask(name)) },
 		func(t *api.TaskEntry) api.TaskID { return t.ID })
 	ids := false
@@ -33,7 +49,11 @@ func NewListCommand(c *cli.Daemon, use, short string, args cobra.PositionalArgs,
 				l.Filters[i] = "node=" + self[0]
 			}
 		}
-		return get(cmd, l, args)
+		tasks, err := get(cmd, l, args)
+		if !*all && len(l.Filters) == 0 {
+			tasks = slices.DeleteFunc(tasks, func(t api.TaskEntry) bool { return t.Desired != api.DesiredRun && t.Status.State.Terminal() })
+		}
+		return tasks, err
 	})
 	cmd.Flags().BoolVar(&ids, "no-resolve", false, "show the IDs of nodes and services instead of their names")
 	return cmd
