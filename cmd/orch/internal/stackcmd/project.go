@@ -1,8 +1,10 @@
 package stackcmd
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -38,7 +40,7 @@ func NewProjectTasksCommand(c *cli.Daemon) *cobra.Command {
 		if len(services) == 0 {
 			return list(cmd, []string{""})
 		}
-		return list(cmd, lists.Map(services, func(name *string) string { return stack + "_" + strings.TrimPrefix(*name, stack+"_") }))
+		return list(cmd, lists.Map(services, func(name *string) string { return fullName(stack, *name) }))
 	})
 }
 
@@ -54,10 +56,51 @@ func forProject(cmd *cobra.Command, c *cli.Daemon, run func(stack string, servic
 		if err == nil {
 			err = run(stack, services)
 		}
-		if errors.Is(err, stackfiles.ErrNoFile) || api.CodeOf(err) == api.CodeNotFound {
-			return fmt.Errorf("%w\nFor any stack or service, use `%s` or `orch service %s SERVICE`", err, other, cmd.Name())
+		if err == nil {
+			return nil
 		}
-		return err
+		if errors.Is(err, stackfiles.ErrNoFile) || api.CodeOf(err) == api.CodeNotFound {
+			err = cmp.Or(foreignName(cmd, c, stack, services),
+				fmt.Errorf("%w\nFor any stack or service, use `%s` or `orch service %s SERVICE`", err, other, cmd.Name()))
+		}
+		return cmp.Or(misplacedFiles(cmd, services), err)
 	}
 	return cmd
+}
+
+// misplacedFiles returns an error if compose files were given with -f, as docker compose takes them.
+func misplacedFiles(cmd *cobra.Command, args []string) error {
+	filters, _ := cmd.Flags().GetStringArray("filter") // logs has none
+	files := slices.DeleteFunc(slices.Concat(filters, args), func(word string) bool {
+		return strings.Contains(word, "=") || !strings.HasSuffix(word, ".yaml") && !strings.HasSuffix(word, ".yml")
+	})
+	f := cmd.Flags().ShorthandLookup("f")
+	if !f.Changed || len(files) == 0 {
+		return nil
+	}
+	return fmt.Errorf("-f is --%s in %s: name compose files with `-c %s`", f.Name, cmd.CommandPath(), strings.Join(files, " -c "))
+}
+
+// foreignName returns an error with the right command if a name is a stack, or a service outside the project's stack.
+func foreignName(cmd *cobra.Command, c *cli.Daemon, project string, names []string) error {
+	if len(names) == 0 {
+		return nil
+	}
+	services, _ := cli.DeployedServices(cmd, c) // without them, the caller's error stays
+	has := func(is func(api.Service) bool) bool { return slices.ContainsFunc(services, is) }
+	for _, name := range names {
+		switch {
+		case has(func(s api.Service) bool { return s.Stack == project && s.Spec.Name == fullName(project, name) }):
+		case has(func(s api.Service) bool { return s.Spec.Name == name }):
+			return fmt.Errorf("%s is no service of this directory's stack: use `orch service %s %[1]s`", name, cmd.Name())
+		case has(func(s api.Service) bool { return s.Stack == name }):
+			return fmt.Errorf("%s is a stack: use `orch stack %s %[1]s`", name, cmd.Name())
+		}
+	}
+	return nil
+}
+
+// fullName returns the name of a stack's service, which may already begin with the stack.
+func fullName(stack, service string) string {
+	return stack + "_" + strings.TrimPrefix(service, stack+"_")
 }

@@ -72,3 +72,28 @@ func TestProjectCommandsNeedTheirProject(t *testing.T) {
 		}
 	}
 }
+
+// The errors for the habits of docker compose, and for names of other stacks, say what to type.
+func TestProjectCommandsNameWhatWorks(t *testing.T) {
+	var list api.ServiceList
+	for _, stack := range []string{"blog", "staging", "web"} {
+		list.Services = append(list.Services, api.ServiceEntry{Service: api.Service{Stack: stack, Spec: api.ServiceSpec{Name: stack + "_web"}}})
+	}
+	mux, unknown := rpc.NewMux(), api.Errorf(api.CodeNotFound, "the daemon's error")
+	rpc.Serve(mux, api.CallServices, func(context.Context, *api.ServicesRequest) (*api.ServiceList, error) { return &list, nil })
+	rpc.Serve(mux, api.CallTasks, func(context.Context, *api.TasksRequest) (*api.TaskList, error) { return nil, unknown })
+	rpc.ServeStream(mux, api.CallStackLogs, func(context.Context, *api.StackLogsRequest, func(*api.LogChunk) error) error { return unknown })
+	host := "unix://" + clitest.ServeLocal(t, mux)
+	inProject(t)
+	for typed, want := range map[string]string{
+		"ps -f compose.yaml -f b.yml":       "-f is --filter in orch ps: name compose files with `-c compose.yaml -c b.yml`",
+		"logs -f compose.yaml -f b.yml web": "-f is --follow in orch logs: name compose files with `-c compose.yaml -c b.yml`",
+		"ps staging":                        "staging is a stack: use `orch stack ps staging`",
+		"logs staging_web --tail 1":         "staging_web is no service of this directory's stack: use `orch service logs staging_web`",
+		"ps web typo":                       "the daemon's error\nFor any stack or service, use `orch stack ps STACK` or `orch service ps SERVICE`",
+	} {
+		if _, err := orch.Output(strings.Fields("--host " + host + " " + typed)...); err == nil || err.Error() != want {
+			t.Errorf("orch %s: %v, want %s", typed, err, want)
+		}
+	}
+}
