@@ -1,4 +1,4 @@
-# A stack with a database on n2, notes on n1, and files. The service password is that of docs/guides/backup.md.
+# A stack with a database on n2, notes on n1, and files. The service password is a migration that sets the stack's password.
 # The step of pre_start and web log in as clients do, and each adds a line to a table.
 x-client: &client
   image: ${POSTGRES_IMAGE}
