@@ -87,7 +87,7 @@ var dutiful = map[string]struct {
 	"node promote":              {waits, "n1"},
 	"node demote":               {waits, "n1"},
 	"node drain":                {lapses | plans | waits | asks | asksRarely, "n1"},
-	"node rm":                   {lapses | waits | asks, "n1"},
+	"node rm":                   {lapses | plans | waits | asks, "n1"},
 	"cluster create":            {plans | waits | asks | asksAlways, "--package dist --network 192.0.2.0/24 root@new"},
 	"cluster update":            {waits, "--election-timeout 2s"},
 	"cluster rotate-gossip-key": {waits, ""},
@@ -170,7 +170,12 @@ func eachWith(t *testing.T, d, marks duty, test func(t *testing.T, f *cmdtest.Fa
 }
 
 func TestEveryPlanTellsAScript(t *testing.T) {
-	eachWith(t, plans, 0, func(t *testing.T, f *cmdtest.FakeCluster, _ string, line []string) {
+	eachWith(t, plans, 0, func(t *testing.T, f *cmdtest.FakeCluster, name string, line []string) {
+		if name == "node rm" { // only a retirement has a plan
+			line = append(line, "--drain")
+			worker := api.Node{ID: "id-n1", Hostname: "n1", Role: api.RoleWorker, State: api.NodeReady}
+			f.Answers.Store(api.CallNodes.Path, api.NodeList{Nodes: []api.NodeEntry{{Node: worker}}})
+		}
 		check := func(flags string, want int) string {
 			t.Helper()
 			stdout, stderr, status := orch.Run(t, t.Context(), slices.Concat(line, strings.Fields(flags))...)

@@ -101,7 +101,7 @@ It ends with a list of what only you can replace.
 
 --compromised also takes a node that is up or removed already, and abandons no volume. Name all
 compromised nodes in one command. If the command is interrupted, run it again.`
-	cmd.Example = "  orch node rm n3\n  orch node rm --drain n3\n  orch node rm --compromised n2"
+	cmd.Example = "  orch node rm n3\n  orch node rm --drain --plan n3\n  orch node rm --drain n3\n  orch node rm --compromised n2"
 	cmd.Flags().BoolVarP(&req.Force, "force", "f", false, "also remove nodes that are up")
 	volumecmd.DefineFate(cmd, &req.Volumes)
 	cli.AskFirst(cmd, "Remove {} from the cluster for good?")

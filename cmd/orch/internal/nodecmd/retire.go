@@ -14,15 +14,18 @@ import (
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
-// defineRetire adds --drain to `orch node rm`, which has its RunE and its other flags.
+// defineRetire adds --drain and --plan to `orch node rm`, which has its RunE and its other flags.
 func defineRetire(cmd *cobra.Command, c *cli.Daemon) {
 	retires := cmd.Flags().Bool("drain", false, "retire a running node: replace it as a manager, move its volumes and tasks, and make it leave")
 	for _, other := range []string{"force", "abandon-volumes", "await-volumes", "compromised", "was-manager"} {
 		cmd.MarkFlagsMutuallyExclusive("drain", other)
 	}
+	var plan cli.Plan
 	remove := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
+		case !*retires && plan.Only:
+			return errors.New("--plan works only with --drain")
 		case !*retires:
 			return remove(cmd, args)
 		case len(args) > 1:
@@ -30,6 +33,13 @@ func defineRetire(cmd *cobra.Command, c *cli.Daemon) {
 		}
 		r, err := planRetirement(cmd, c, args[0])
 		if err != nil {
+			return err
+		}
+		if plan.Only {
+			r.show(&plan)
+			return nil
+		}
+		if err := cli.AskToAccept(cmd, r.plan.Refused()); err != nil {
 			return err
 		}
 		if err := cli.Ask(cmd, r.question()); err != nil {
@@ -40,6 +50,7 @@ func defineRetire(cmd *cobra.Command, c *cli.Daemon) {
 		}
 		return nil
 	}
+	plan.Define(cmd)
 }
 
 // retirement takes a running node out of the cluster. Each step follows from the cluster's state, so the command
@@ -52,9 +63,12 @@ type retirement struct {
 	ref       string         // the name or ID that the user has given
 	successor *api.NodeEntry // the worker to promote, or nil
 	managers  int            // at the start
+
+	moves *volumecmd.Evacuation
+	plan  *api.Plan // of the promotion and the drain, after the moves
 }
 
-// planRetirement makes all checks, and changes nothing.
+// planRetirement makes all checks, and changes nothing. The caller must have the plan's lapses accepted.
 func planRetirement(cmd *cobra.Command, c *cli.Daemon, name string) (*retirement, error) {
 	names, err := cli.WithSelf(cmd, c, []string{name})
 	if err != nil {
@@ -111,13 +125,13 @@ func chooseSuccessor(leaving *api.NodeEntry, all []api.NodeEntry) (*api.NodeEntr
 		"To go on with fewer managers, run `orch node demote %[1]s`", leaving.Hostname, managers)
 }
 
-// checkDrain refuses a node with a volume, a mirror or a task that cannot move.
+// checkDrain refuses a node with a volume, a mirror or a task that cannot move. It keeps the plan and the moves.
 func (r *retirement) checkDrain() error {
 	changes := []api.UpdateNodeRequest{{Node: r.ref, Availability: api.AvailabilityDrain, Retire: true}}
 	if r.successor != nil { // constraints may name the role
 		changes = append(changes, api.UpdateNodeRequest{Node: string(r.successor.ID), Role: api.RoleManager})
 	}
-	plan, err := plans.Confirm(r.cmd, r.daemon, &api.PlanRequest{UpdateNodes: changes})
+	plan, err := cli.Call(r.cmd, r.daemon, api.CallPlan, &api.PlanRequest{UpdateNodes: changes})
 	if err != nil {
 		return err
 	}
@@ -126,12 +140,20 @@ func (r *retirement) checkDrain() error {
 		return err
 	}
 	moves.Amend(plan)
+	r.plan, r.moves = plan, moves
 	for _, w := range plan.Waiting {
 		if w.Kept && w.Volume == "" { // a task that waits for its mirror moves later
 			return fmt.Errorf("nothing was changed, because no other node can take a task: %s %s. Change or scale down its service", w.Task, w.Reason)
 		}
 	}
 	return nil
+}
+
+// show prints what the retirement would do.
+func (r *retirement) show(p *cli.Plan) {
+	r.moves.Describe(r.cmd.OutOrStdout())
+	r.plan.Objects = append(r.plan.Objects, api.PlannedObject{Kind: "node", Name: r.node.Hostname, Action: api.ActionRemoved})
+	plans.Report(r.cmd, p, r.plan)
 }
 
 func (r *retirement) question() string {

@@ -3,6 +3,7 @@ package nodecmd
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -57,6 +58,8 @@ func TestRefusedRetirementChangesNothing(t *testing.T) {
 	}{
 		{"wM", "n1", "", nil, "remove it without --drain"},
 		{"MMM", "n1", "", nil, "no ready, active worker"},
+		{"MMM", "n1 --plan", "", nil, "no ready, active worker"},
+		{"MMMW", "n1 --plan --drain=false", "", nil, "only with --drain"},
 		{"MMMW", "n1 n2", "", nil, "one node at a time"},
 		{"MMMW", "n1 --abandon-volumes", "", nil, "none of the others can be"},
 		{"MMMW", "n1", api.CallLeader.Path, api.ClusterProtocol{Lowest: api.OldestProtocol}, "`orch node rm --drain` needs orch"},
@@ -72,6 +75,21 @@ func TestRefusedRetirementChangesNothing(t *testing.T) {
 		_, err := orch.Output(strings.Fields("node rm --drain " + tt.args)...)
 		if !strings.Contains(fmt.Sprint(err), tt.want) || f.Writes.Load() > 0 {
 			t.Errorf("%+v: %d changes: %v", tt, f.Writes.Load(), err)
+		}
+	}
+}
+
+func TestPlanOfARetirement(t *testing.T) {
+	f := cmdtest.NewFakeCluster(t)
+	f.Answers.Store(api.CallNodes.Path, api.NodeList{Nodes: slices.Delete(nodesOf("MWWW"), 1, 3)}) // the volume moves to n2
+	f.Answers.Store(api.CallPlan.Path, api.Plan{Objects: []api.PlannedObject{
+		{Kind: "node", Name: "n1", Action: api.ActionUpdated, Fields: []api.FieldChange{{Field: "availability", From: "active", To: "drain"}}},
+		{Kind: "node", Name: "n4", Action: api.ActionUpdated, Fields: []api.FieldChange{{Field: "role", From: "worker", To: "manager"}}},
+	}})
+	out, err := orch.Output("node", "rm", "--drain", "--plan", "n1")
+	for _, want := range []string{"unused: move from n1", "role: worker -> manager", "node n1: removed", "nothing was changed"} {
+		if err != nil || f.Writes.Load() > 0 || !strings.Contains(out, want) {
+			t.Errorf("%d changes, %v, and no %q in:\n%s", f.Writes.Load(), err, want, out)
 		}
 	}
 }
