@@ -8,6 +8,7 @@ const (
 	BansWithCrowdSec  Page = "docs/reference/bans.md#with-crowdsec"
 	BansWithFail2ban  Page = "docs/reference/bans.md#with-fail2ban"
 	DamagedLog        Page = "docs/on-call.md#a-managers-log-is-damaged"
+	DatabasePassword  Page = "docs/guides/secrets.md#change-a-databases-password"
 	ExternalCA        Page = "docs/guides/external-ca.md"
 	FromOlder         Page = "docs/guides/upgrade.md#from-an-older-version"
 	GoingBack         Page = "docs/guides/upgrade.md#going-back"

@@ -72,6 +72,7 @@ func (p *Plan) settleLapses() error {
 	p.findEmptyPlaces()
 	p.findRemovedDatabases()
 	p.findEmptiedSecrets()
+	p.findIgnoredPasswords()
 	p.findStrayedNames()
 	p.findLostGuards()
 	p.findForeseenLapses()

@@ -138,10 +138,15 @@ func (p *Plan) hasHeir(old *api.Service) bool {
 	})
 }
 
+// rollsBack reports whether a service gets its spec from a rollback.
+func (p *Plan) rollsBack(next *api.Service) bool {
+	deploy, _ := p.deploy()
+	return deploy.RollbackTo != 0 || next.Update.IsRollback()
+}
+
 // returns reports whether a service goes back to a place that it had.
 func (p *Plan) returns(old, next *api.Service) bool {
-	deploy, _ := p.deploy()
-	if deploy.RollbackTo != 0 || next.Update.IsRollback() {
+	if p.rollsBack(next) {
 		return true
 	}
 	if old.Previous == nil {

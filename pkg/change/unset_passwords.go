@@ -11,6 +11,7 @@ import (
 )
 
 // LossPassword is a deployed password that changes because its variable is no longer set. NAME is the variable.
+// It is also a new password that a database ignores. NAME is then the service.
 const LossPassword Loss = "password"
 
 // variableCheck compares the settings that a deploy has made from variables with the deployed ones.
@@ -20,6 +21,8 @@ type variableCheck struct {
 	uses    map[string][]api.VariableUse // by owner
 	earlier []passwords.Mark
 	marks   []passwords.Mark // of this deploy
+	// displaced are the marks of its lapses. They are stored behind the others, so a repeated deploy changes no order.
+	displaced []passwords.Mark
 }
 
 // settingOwner is a service, a secret or a config.
@@ -51,9 +54,14 @@ func (d Deploy) checkVariables(p *Plan) error {
 	for _, file := range d.Files {
 		c.file(file, d.Services)
 	}
-	changes, err := passwords.Remember(p.after, d.Stack, c.marks)
-	p.Add(changes...)
-	return err
+	for _, marks := range [][]passwords.Mark{c.displaced, c.marks} {
+		changes, err := passwords.Remember(p.after, d.Stack, marks)
+		if err != nil {
+			return err
+		}
+		p.Add(changes...)
+	}
+	return nil
 }
 
 // service checks a service. old is nil for a new one.
@@ -142,6 +150,7 @@ func (c *variableCheck) compare(o settingOwner, was, next passwords.Setting) {
 		}
 		if losesPassword(was, next, use) {
 			c.plan.Lapse(c.lapse(o, was, use))
+			c.displaced = append(c.displaced, passwords.Displaced(was.Text(), next.Text()))
 		}
 	}
 }

@@ -28,6 +28,8 @@ type Product struct {
 	preset api.DumpKind
 	// logins are the variables of which the preset needs one, or its _FILE form. Without any, it needs none.
 	logins []string
+	// passwords has, for each account, the variables that give it its first password. The first one with a value counts.
+	passwords [][]string
 }
 
 // dataDirectory is a path and some of the paths below it. Each step has the names that may follow, and may be left out.
@@ -60,6 +62,7 @@ var (
 			"MYSQL_ROOT_PASSWORD", "MYSQL_USER", "MYSQL_ALLOW_EMPTY_PASSWORD", "MYSQL_ALLOW_EMPTY_ROOT_PASSWORD",
 			"MARIADB_ROOT_PASSWORD", "MARIADB_USER", "MARIADB_ALLOW_EMPTY_PASSWORD", "MARIADB_ALLOW_EMPTY_ROOT_PASSWORD",
 		},
+		passwords: [][]string{{"MARIADB_ROOT_PASSWORD", "MYSQL_ROOT_PASSWORD"}, {"MARIADB_PASSWORD", "MYSQL_PASSWORD"}},
 	}
 	PostgreSQL = &Product{
 		images:   []string{"postgres", "postgresql", "postgis", "pgvector", "timescaledb"},
@@ -73,6 +76,7 @@ var (
 		},
 		directoryOption: "-D",
 		preset:          api.DumpPostgres,
+		passwords:       [][]string{{"POSTGRES_PASSWORD"}},
 	}
 	MongoDB = &Product{
 		images:          []string{"mongo", "mongodb"},
@@ -81,6 +85,7 @@ var (
 		programs:        []string{"mongod"},
 		directories:     []dataDirectory{{root: mongoDir}, {"/bitnami/mongodb", [][]string{{"data"}}}, {root: "/bitnami/mongodb/data/db"}},
 		directoryOption: "--dbpath",
+		passwords:       [][]string{{"MONGO_INITDB_ROOT_PASSWORD"}},
 	}
 	Redis = &Product{
 		images:   []string{"redis", "valkey"},

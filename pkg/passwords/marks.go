@@ -29,6 +29,9 @@ func MadeFromPassword(s Setting) Mark { return markOf("password", s.Text()) }
 // MadeWithout marks a setting that was deployed while a variable or an env_file was missing.
 func MadeWithout(missing string, s Setting) Mark { return markOf("without "+missing, s.Text()) }
 
+// Displaced marks a password that another value has replaced, because a variable or an env_file was missing.
+func Displaced(password, by string) Mark { return markOf("displaced by "+by, password) }
+
 func markOf(fact, text string) Mark {
 	sum := sha256.Sum256([]byte(fact + "\x00" + text))
 	return Mark(base64.RawStdEncoding.EncodeToString(sum[:12]))
