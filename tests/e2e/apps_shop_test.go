@@ -145,7 +145,7 @@ func (s *shopTeam) retireMachine(t *testing.T) {
 	}
 	order := s.orderAndAwaitShipment(t, production)
 	t.Log(s.admin(t, "node", "rm", "--drain", "--yes", node))
-	if list := s.admin(t, "node", "ls", "--format", "{{.Hostname}} {{.Role}}"); strings.Contains(list, node) || strings.Count(list, "manager") != 3 {
+	if list := s.admin(t, "node", "ls", "--format", "{{.hostname}} {{.role}}"); strings.Contains(list, node) || strings.Count(list, "manager") != 3 {
 		t.Errorf("after the retirement of %s, the nodes are:\n%s", node, list)
 	}
 	for _, site := range []string{production, staging} {
