@@ -57,6 +57,17 @@ contents:
   - {src: examples/address-hooks/*.sh, dst: /usr/share/doc/orch/examples/address-hooks/, file_info: {mode: 0o755}}
   - {src: examples/address-hooks/Dockerfile, dst: /usr/share/doc/orch/examples/address-hooks/Dockerfile}
   - {src: examples/address-hooks/compose.yaml, dst: /usr/share/doc/orch/examples/address-hooks/compose.yaml}
+  - {src: examples/shop/*.js, dst: /usr/share/doc/orch/examples/shop/}
+  - {src: examples/shop/ci.sh, dst: /usr/share/doc/orch/examples/shop/ci.sh, file_info: {mode: 0o755}}
+  - {src: examples/shop/.dockerignore, dst: /usr/share/doc/orch/examples/shop/.dockerignore}
+  - {src: examples/shop/Dockerfile, dst: /usr/share/doc/orch/examples/shop/Dockerfile}
+  - {src: examples/shop/README.md, dst: /usr/share/doc/orch/examples/shop/README.md}
+  - {src: examples/shop/compose.production.yaml, dst: /usr/share/doc/orch/examples/shop/compose.production.yaml}
+  - {src: examples/shop/compose.staging.yaml, dst: /usr/share/doc/orch/examples/shop/compose.staging.yaml}
+  - {src: examples/shop/compose.yaml, dst: /usr/share/doc/orch/examples/shop/compose.yaml}
+  - {src: examples/shop/package-lock.json, dst: /usr/share/doc/orch/examples/shop/package-lock.json}
+  - {src: examples/shop/package.json, dst: /usr/share/doc/orch/examples/shop/package.json}
+  - {src: examples/shop/page.html, dst: /usr/share/doc/orch/examples/shop/page.html}
   - {src: packaging/prometheus/*.yml, dst: /usr/share/doc/orch/packaging/prometheus/}
   - {src: packaging/grafana/orch.json, dst: /usr/share/doc/orch/packaging/grafana/orch.json}
   # rpm removes only the directories that a package lists.
@@ -74,6 +85,7 @@ contents:
   - {dst: /usr/share/doc/orch/docs/reference, type: dir, packager: rpm}
   - {dst: /usr/share/doc/orch/examples, type: dir, packager: rpm}
   - {dst: /usr/share/doc/orch/examples/address-hooks, type: dir, packager: rpm}
+  - {dst: /usr/share/doc/orch/examples/shop, type: dir, packager: rpm}
   - {dst: /usr/share/doc/orch/packaging, type: dir, packager: rpm}
   - {dst: /usr/share/doc/orch/packaging/grafana, type: dir, packager: rpm}
   - {dst: /usr/share/doc/orch/packaging/prometheus, type: dir, packager: rpm}

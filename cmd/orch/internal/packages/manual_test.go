@@ -79,6 +79,9 @@ func checkManual(t *testing.T, prefix string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	for _, file := range strings.Fields(string(shell(t, "git ls-files examples/shop", nil))) {
+		checkInstalled(t, root, file)
+	}
 	hooks := filepath.Join(root, "examples", "address-hooks")
 	shell(t, "cd "+hooks+"; test -x hetzner-dns.sh; test ! -e .env", nil)
 }
