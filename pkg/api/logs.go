@@ -82,6 +82,9 @@ func WithStackLogs(err error) error {
 	return Errorf(CodeNotFound, "%v. `orch stack logs STACK` also has the output of older tasks and removed services", err)
 }
 
+// KeptTasks is the number of ended tasks that the state keeps of a slot.
+const KeptTasks = 5
+
 // KeptLogDays is how long a node keeps the output of an ended task.
 const KeptLogDays = 7
 

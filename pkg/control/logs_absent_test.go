@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -62,5 +63,41 @@ func TestLogsNameEachAbsentNodeOnce(t *testing.T) {
 	slices.Sort(hosts)
 	if diff := cmp.Diff([]string{"n2", "n3"}, hosts); err != nil || diff != "" {
 		t.Errorf("followed: %v (-want +got):\n%s", err, diff)
+	}
+}
+
+// A node that is down gets no notice if it has surely never run the service.
+func TestLogsNameNoUninvolvedNode(t *testing.T) {
+	const down = "orch: output may be missing: node n2 is down"
+	for name, tt := range map[string]struct {
+		tasks            int
+		updated, removal bool
+		want             []string
+	}{
+		"all tasks are known":   {tasks: api.KeptTasks - 1},
+		"a full slot":           {tasks: api.KeptTasks, want: []string{down}},
+		"an update, or a scale": {tasks: 1, updated: true, want: []string{down}},
+		"a removed node":        {tasks: 1, removal: true, want: []string{"orch: output may be missing: node n3 was removed", down}},
+	} {
+		s := newLogSite(t)
+		created := s.Observe.Now().Add(-time.Hour)
+		web := &api.Service{ID: "web", Stack: "a", Spec: spec("a_web"), CreatedAt: created, UpdatedAt: created}
+		web.Spec.Mode = api.ModeReplicated
+		if tt.updated {
+			web.UpdatedAt = s.Observe.Now()
+		}
+		if tt.removal {
+			s.removeNode(t, "id3", "n3")
+		}
+		changes := []api.Change{{Node: &api.Node{ID: "id2", Hostname: "n2", Role: api.RoleWorker, State: api.NodeDown}}, {Service: web}}
+		for i := range tt.tasks {
+			changes = append(changes, api.Change{Task: &api.Task{ID: api.TaskID(fmt.Sprint("t", i)), ServiceID: "web", ServiceName: "a_web", Slot: 1, NodeID: s.Node,
+				Status: api.TaskStatus{State: api.TaskRejected}}})
+		}
+		must(s.Replica.Commit(deadline(t), changes))
+		got, err := s.logsOf(t, api.ServiceLogsRequest{Service: "a_web"})
+		if diff := cmp.Diff(tt.want, got); err != nil || diff != "" {
+			t.Errorf("%s: %v (-want +got):\n%s", name, err, diff)
+		}
 	}
 }

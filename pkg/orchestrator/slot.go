@@ -77,9 +77,6 @@ func (s *slot) filter(is func(*task) bool) []*task {
 	return out
 }
 
-// keptTasks is the number of ended tasks that a slot keeps for the user.
-const keptTasks = 5
-
 // forget deletes the oldest ended tasks of each slot, once the agents have removed their
 // containers. The restart policy and the placement of volumes depend on the kept ones. A surplus
 // slot keeps one, except the first: users run a service once by scaling it from 0 to 1 and back.
@@ -89,7 +86,7 @@ func (p *planner) forget(svc *api.Service, wanted, surplus []*slot) {
 	}
 	for _, s := range surplus {
 		if s.Slot == 1 && ofMode(svc, s.SlotKey) {
-			s.forget(keptTasks)
+			s.forget(api.KeptTasks)
 		} else {
 			s.forget(1)
 		}
@@ -100,10 +97,10 @@ func (p *planner) forget(svc *api.Service, wanted, surplus []*slot) {
 // current row pass to the next newer task. So a large MaxAttempts keeps more tasks only within a window.
 func (s *slot) forgetKeepingCount(svc *api.Service) {
 	ended, policy := s.ended(), svc.Spec.Restart
-	if len(ended) <= keptTasks {
+	if len(ended) <= api.KeptTasks {
 		return
 	}
-	keep := keptTasks
+	keep := api.KeptTasks
 	if policy.Window > 0 {
 		keep = max(keep, min(len(inARow(svc, ended, policy.Window)), policy.MaxAttempts+1))
 	}

@@ -104,6 +104,22 @@ func removedSince(snap *api.Snapshot, since time.Time) (ids []api.NodeID, hosts 
 	return ids, slices.Compact(hosts)
 }
 
+// knowsAllTasks reports whether the state surely has each task that a service has run. It forgets those of a full slot,
+// of a slot that is no longer wanted, and of a removed node.
+func knowsAllTasks(snap *api.Snapshot, svc *api.Service) bool {
+	if svc.Spec.Mode != api.ModeReplicated || svc.CreatedAt.IsZero() || !svc.UpdatedAt.Equal(svc.CreatedAt) {
+		return false
+	}
+	inSlot := make(map[int]int)
+	for _, t := range find.Tasks(snap, svc.ID) {
+		if inSlot[t.Slot]++; inSlot[t.Slot] == api.KeptTasks {
+			return false
+		}
+	}
+	removed, _ := removedSince(snap, svc.CreatedAt)
+	return len(removed) == 0
+}
+
 // knows reports whether a node has or had output of a service. The empty name stands for any service.
 func (k *keptLogs) knows(service string) bool {
 	if service == "" {

@@ -36,7 +36,11 @@ func (s *Server) ServiceLogs(ctx context.Context, req *api.ServiceLogsRequest, s
 	case svc != nil && req.Listed:
 		return s.logs(ctx, tasksOfService(svc.ID), &keptLogs{}, options, send)
 	case svc != nil:
-		return s.logs(ctx, tasksOfService(svc.ID), s.keptOf(ctx, svc.Stack, svc.Spec.Name, options), options, send)
+		kept := s.keptOf(ctx, svc.Stack, svc.Spec.Name, options)
+		if knowsAllTasks(s.Replica.Snapshot(), svc) { // a node is missed only if it has one of them
+			kept.unknown, kept.absent = nil, nil
+		}
+		return s.logs(ctx, tasksOfService(svc.ID), kept, options, send)
 	case strings.HasPrefix(string(task.ID), req.Service):
 		return s.logs(ctx, oneTask(task.ID), &keptLogs{}, options, send)
 	}

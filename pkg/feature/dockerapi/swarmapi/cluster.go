@@ -22,7 +22,6 @@ import (
 // Settings of Swarm that are fixed in orch.
 const (
 	clusterName   = "default"
-	taskHistory   = 5  // ended tasks of a slot
 	electionTicks = 10 // heartbeats of the leader in an election timeout
 	// leaseBeats converts Swarm's heartbeat period to a lease: a node is down after so many periods.
 	leaseBeats = 3
@@ -49,7 +48,7 @@ func tlsInfo(c *api.Cluster) (info swarm.TLSInfo) {
 func clusterSpec(c *api.Cluster) swarm.Spec {
 	spec := swarm.Spec{
 		Annotations:      swarm.Annotations{Name: clusterName, Labels: map[string]string{}},
-		Orchestration:    swarm.OrchestrationConfig{TaskHistoryRetentionLimit: new(int64(taskHistory))},
+		Orchestration:    swarm.OrchestrationConfig{TaskHistoryRetentionLimit: new(int64(api.KeptTasks))},
 		Raft:             swarm.RaftConfig{KeepOldSnapshots: new(uint64(0)), ElectionTick: electionTicks, HeartbeatTick: 1},
 		Dispatcher:       swarm.DispatcherConfig{HeartbeatPeriod: (c.LeaseTimeout / leaseBeats).Round(time.Millisecond)},
 		CAConfig:         swarm.CAConfig{NodeCertExpiry: c.CertificateLife},
@@ -176,7 +175,7 @@ func clusterUpdate(c *api.Cluster, spec *swarm.Spec) (req api.UpdateClusterReque
 	raft, ca, history := spec.Raft, spec.CAConfig, spec.Orchestration.TaskHistoryRetentionLimit
 	refuse(differs(spec.Name, has.Name), "Name", fixed)
 	refuse(len(spec.Labels) > 0, "Labels", "a cluster has no labels")
-	refuse(history != nil && *history != taskHistory, "Orchestration.TaskHistoryRetentionLimit", fixed)
+	refuse(history != nil && *history != api.KeptTasks, "Orchestration.TaskHistoryRetentionLimit", fixed)
 	refuse(raft.SnapshotInterval != 0, "Raft.SnapshotInterval", fixed)
 	refuse(raft.KeepOldSnapshots != nil && *raft.KeepOldSnapshots != 0, "Raft.KeepOldSnapshots", fixed)
 	refuse(raft.LogEntriesForSlowFollowers != 0, "Raft.LogEntriesForSlowFollowers", fixed)
