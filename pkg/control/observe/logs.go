@@ -37,7 +37,9 @@ func (s *Server) ServiceLogs(ctx context.Context, req *api.ServiceLogsRequest, s
 		return s.logs(ctx, tasksOfService(svc.ID), &keptLogs{}, options, send)
 	case svc != nil:
 		kept := s.keptOf(ctx, svc.Stack, svc.Spec.Name, options)
-		if knowsAllTasks(s.Replica.Snapshot(), svc) { // a node is missed only if it has one of them
+		// If the state lists every task, an unreachable node matters only when one of them ran there. Reading that
+		// task reports the node, so the general "output may be missing" notices are not needed.
+		if knowsAllTasks(s.Replica.Snapshot(), svc) {
 			kept.unknown, kept.absent = nil, nil
 		}
 		return s.logs(ctx, tasksOfService(svc.ID), kept, options, send)
