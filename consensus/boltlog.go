@@ -118,6 +118,19 @@ func (b *boltLog) index(find func(*bolt.Cursor) []byte) (index uint64, err error
 	return index, err
 }
 
+// tail returns the number and the size of the fewest newest entries that have that many bytes, or else of all entries.
+func (b *boltLog) tail(bytes uint64) (entries, size uint64, err error) {
+	err = b.db.View(func(tx *bolt.Tx) error {
+		c := tx.Bucket(entriesBucket).Cursor()
+		for key, value := c.Last(); key != nil && size < bytes; key, value = c.Prev() {
+			entries++
+			size += uint64(len(value))
+		}
+		return nil
+	})
+	return entries, size, err
+}
+
 func (b *boltLog) GetLog(index uint64, log *raft.Log) error {
 	return b.db.View(func(tx *bolt.Tx) error {
 		value := tx.Bucket(entriesBucket).Get(binary.BigEndian.AppendUint64(nil, index))

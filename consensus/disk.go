@@ -22,9 +22,6 @@ import (
 //
 // A third failure needs no suspension: a disk that stores nothing for a long time. See fault.go.
 
-// keepBytes is the size of new entries after which Raft takes a snapshot, however few they are.
-const keepBytes = 128 << 20
-
 var errSuspended = errors.New("the disk of this manager does not accept the raft log")
 
 // disk is the log store that Raft uses.
@@ -34,8 +31,6 @@ type disk struct {
 	limit     atomic.Int64 // the time after which a write is late, in nanoseconds
 	hung      atomic.Int32 // writes in progress that have suspended the node
 	truncated atomic.Bool  // the log's end was deleted, and nothing stored since
-	// Stored since the last call of shorten.
-	entries, bytes atomic.Uint64
 }
 
 // IsMonotonic implements raft.MonotonicLogStore. It makes Raft delete the whole log when it
@@ -59,12 +54,7 @@ func (d *disk) StoreLogs(logs []*raft.Log) error {
 	}
 	d.node.stored()
 	d.truncated.Store(false)
-	entries := d.entries.Add(uint64(len(logs)))
-	if d.bytes.Add(uint64(size)) >= d.node.cfg.keepBytes {
-		d.entries.Store(0)
-		d.bytes.Store(0)
-		go d.node.shorten(entries)
-	}
+	d.node.grown(uint64(size))
 	return nil
 }
 
@@ -157,22 +147,4 @@ func (n *Node) Suspended() bool {
 	// While Raft waits for the disk, it notices the loss of neither its quorum nor its leader.
 	r := n.raft.Load()
 	return r.State() == raft.Leader || time.Since(r.LastContact()) > time.Duration(n.disk.limit.Load())
-}
-
-// shorten takes a snapshot, and keeps at most that many older entries in the log. Raft limits
-// the number of entries, not their size: ten thousand entries of MaxEntry would fill the disk.
-func (n *Node) shorten(keep uint64) {
-	n.shortening.Lock()
-	defer n.shortening.Unlock()
-	r := n.raft.Load()
-	usual := r.ReloadableConfig()
-	short := usual
-	short.TrailingLogs = min(usual.TrailingLogs, keep)
-	err := r.ReloadConfig(short)
-	if err == nil {
-		err = errors.Join(n.Compact(), r.ReloadConfig(usual))
-	}
-	if err != nil { // also while the node is stopped
-		n.cfg.Log.Debug("cannot shorten the raft log", "err", err)
-	}
 }

@@ -16,13 +16,16 @@ var ErrSuspended = errSuspended
 // HungAfter is the earliest time at which a small write suspends a leader.
 const HungAfter = lateAfter + (probeRounds-1)*probePause
 
+// KeepBytes is the size of the newest entries that the log keeps.
+const KeepBytes = keepBytes
+
 // RPCTimeout limits the exchange of a small message.
 const RPCTimeout = rpcTimeout
 
 // Tune has Raft's configuration changed by tune.
 func (c *Config) Tune(tune func(*raft.Config)) { c.tune = tune }
 
-// KeepBytes sets the size of new entries after which Raft takes a snapshot.
+// KeepBytes replaces the constant of that name.
 func (c *Config) KeepBytes(bytes uint64) { c.keepBytes = bytes }
 
 // BeforeWrite makes each write to the disk wait for delay.

@@ -86,7 +86,8 @@ type Node struct {
 	suspended  atomic.Bool
 	health     health
 	answers    answers
-	shortening sync.Mutex // held by shorten
+	logBytes   atomic.Uint64 // an estimate of the log's size: see ceiling.go
+	shortening sync.Mutex    // held during shorten
 	announcer  announcer
 	changed    wait.Signal // see Changed
 
@@ -112,6 +113,7 @@ func New(cfg Config) (*Node, error) {
 	n := &Node{cfg: cfg, log: log, files: files, closing: make(chan struct{})}
 	n.fsm = &fsm{FSM: cfg.FSM, halted: make(chan struct{}), closing: n.closing}
 	n.disk = &disk{sealedLog: files.log(), node: n}
+	n.logBytes.Store(2 * cfg.keepBytes) // unknown: the first write measures it
 	if err := n.open(cfg.ElectionTimeout, false); err != nil {
 		return nil, errors.Join(err, cfg.Transport.Close(), files.Close())
 	}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -73,6 +74,33 @@ func testLogFileStopsGrowing(t *testing.T) {
 	}
 	if full, last := sizeAfter(2*kept), sizeAfter(6*kept); last > full*3/2 {
 		t.Errorf("the log grew from %d to %d bytes after it was full", full, last)
+	}
+}
+
+// The log's file stays below the manual's 256 MiB, also on a manager that restarts before it has written that much.
+func TestCeilingOfTheLog(t *testing.T) { simulate(t, testCeilingOfTheLog) }
+
+func testCeilingOfTheLog(t *testing.T) {
+	const scale = 64                                                            // the test's sizes are this much smaller than a manager's
+	const keep, ceiling = consensus.KeepBytes / scale, (256 - 16) << 20 / scale // bbolt extends the file by 16 MiB at a time
+	set := func(c *consensus.Config) { c.KeepBytes(keep) }
+	for _, size := range []int{consensus.MaxEntry / scale, consensus.MaxEntry / scale / 7} {
+		entries := 8 * keep / size
+		for _, between := range []int{entries, keep / size / 2} {
+			p := cluster(t, 1, set)[0]
+			for i := 1; i <= entries; i++ {
+				propose(t, []*peer{p}, large(i, size))
+				synctest.Wait() // for the snapshot
+				if used := p.LogBytes(); used > ceiling {
+					t.Fatalf("with a restart every %d entries, the file has %d bytes after %d entries of %d, want at most %d", between, used, i, size, ceiling)
+				}
+				if i%between == 0 {
+					p.stop(t)
+					p = start(t, p.id, p.dir, p.addr, set)
+				}
+			}
+			p.stop(t)
+		}
 	}
 }
 
