@@ -180,12 +180,23 @@ func (f *FileRef) Validate(service string) error {
 // FileByName returns the newest version of a secret or config, or nil.
 func (s *Snapshot) FileByName(class FileClass, name string) *File {
 	var newest *File
-	for _, f := range s.Files {
-		if f.Class == class && f.Name == name && f.newerThan(newest) {
+	for _, id := range s.names.files.find(s.Files, name) {
+		if f := s.Files[id]; f.Class == class && f.newerThan(newest) {
 			newest = f
 		}
 	}
 	return newest
+}
+
+// FileVersions returns the versions of a secret or config, in the order of FilesByName.
+func (s *Snapshot) FileVersions(class FileClass, name string) (versions []*File) {
+	for _, id := range s.names.files.find(s.Files, name) {
+		if f := s.Files[id]; f.Class == class {
+			versions = append(versions, f)
+		}
+	}
+	slices.SortFunc(versions, compareFiles)
+	return versions
 }
 
 // newerThan reports whether f is a later version than other, which may be nil. A version that is not in the
@@ -248,10 +259,12 @@ func (s *Snapshot) FilesByName(class FileClass) []*File {
 			files = append(files, f)
 		}
 	}
-	slices.SortFunc(files, func(a, b *File) int {
-		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(b.Meta.Created, a.Meta.Created), cmp.Compare(a.ID, b.ID))
-	})
+	slices.SortFunc(files, compareFiles)
 	return files
+}
+
+func compareFiles(a, b *File) int {
+	return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(b.Meta.Created, a.Meta.Created), cmp.Compare(a.ID, b.ID))
 }
 
 // CreateFileRequest creates a secret or config outside of any stack.

@@ -20,6 +20,7 @@ type Snapshot struct {
 
 	lineage lineage     // the calls of With that led here
 	kinds   recordIndex // Records by kind
+	names   nameIndexes // Services, Networks and Files by name
 }
 
 // Version returns the state's version.
@@ -166,6 +167,7 @@ func (s *Snapshot) With(changes []Change) *Snapshot {
 	if records {
 		next.kinds = s.recordIndex().with(changes, next.Records)
 	}
+	next.names = s.indexNames(&next, changes)
 	return &next
 }
 
@@ -228,20 +230,16 @@ func (s *Snapshot) TaskName(t *Task) string {
 
 // ServiceByName returns the service with this full name, or nil.
 func (s *Snapshot) ServiceByName(name string) *Service {
-	for _, svc := range s.Services {
-		if svc.Spec.Name == name {
-			return svc
-		}
+	if ids := s.names.services.find(s.Services, name); len(ids) > 0 {
+		return s.Services[ids[0]]
 	}
 	return nil
 }
 
 // NetworkByName returns the network with this full name, or nil.
 func (s *Snapshot) NetworkByName(name string) *Network {
-	for _, n := range s.Networks {
-		if n.Name == name {
-			return n
-		}
+	if ids := s.names.networks.find(s.Networks, name); len(ids) > 0 {
+		return s.Networks[ids[0]]
 	}
 	return nil
 }

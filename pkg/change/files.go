@@ -93,8 +93,8 @@ func mayDeclare(stack string, spec api.FileSpec, known *api.File) error {
 
 // versionWith returns the version of a stack's file that has the same content, or nil.
 func versionWith(snap *api.Snapshot, stack string, spec api.FileSpec) *api.File {
-	for _, f := range snap.FilesByName(spec.Class) {
-		if f.Stack == stack && f.Name == spec.Name && bytes.Equal(f.Data, spec.Data) {
+	for _, f := range snap.FileVersions(spec.Class, spec.Name) {
+		if f.Stack == stack && bytes.Equal(f.Data, spec.Data) {
 			return f
 		}
 	}
