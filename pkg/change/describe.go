@@ -91,7 +91,7 @@ func describeObject(before *api.Snapshot, c api.Change) api.PlannedObject {
 		default:
 			o.Fields = difference(networkFields(old.Internal, old.Encrypted), networkFields(c.Network.Internal, c.Network.Encrypted))
 		}
-	case c.File != nil && !c.File.Class.Hidden():
+	case c.File != nil && !cmp.Or(before.Files[c.File.ID], c.File).Class.Hidden(): // a deletion does not name the class
 		o.Kind, o.Name = string(c.File.Class), c.File.Name
 		switch old := before.Files[c.File.ID]; {
 		case old != nil:

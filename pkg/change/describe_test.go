@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/change"
 )
 
 func TestDescribe(t *testing.T) {
@@ -87,4 +88,29 @@ func TestLongUpdateIsPartial(t *testing.T) {
 	if !got.Partial || len(got.Steps) == 0 || len(got.Steps) >= 2000 || len(got.Outages)+len(got.Waiting) > 0 || !warns {
 		t.Errorf("partial %t after %d steps; %v %v %v", got.Partial, len(got.Steps), got.Outages, got.Waiting, got.Warnings)
 	}
+}
+
+func TestPlanShowsNothingInternal(t *testing.T) {
+	c := newCluster(t, 1, 1)
+	describe := func(what string, edit api.Change) {
+		t.Helper()
+		plan, err := c.plan(change.Func(func(p *change.Plan) error { p.Add(edit); return nil }))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if objects := plan.Describe().Objects; len(objects) > 0 {
+			t.Errorf("%s shows as %v", what, objects)
+		}
+		c.commit(edit)
+	}
+	for _, class := range []api.FileClass{api.ClassRelease, api.ClassCertificate, api.ClassDoorKey} {
+		describe("a new "+string(class), api.Change{File: &api.File{ID: "f", Class: class, Name: "f", Labels: map[string]string{"a": "1"}}})
+		changed := *c.snap().Files["f"]
+		changed.Labels = map[string]string{"a": "2"}
+		describe("a changed "+string(class), api.Change{File: &changed})
+		describe("a deleted "+string(class), api.DeleteFile(c.snap().Files["f"]))
+	}
+	record := &api.Record{Kind: "internal", ID: "r", Value: []byte("{}")}
+	describe("a new record", api.Change{Record: record})
+	describe("a deleted record", api.Change{Record: c.snap().Records[record.Key()], Delete: true})
 }
