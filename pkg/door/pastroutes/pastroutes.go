@@ -3,7 +3,6 @@ package pastroutes
 
 import (
 	"fmt"
-	"iter"
 	"slices"
 	"strings"
 
@@ -18,27 +17,43 @@ type route struct {
 }
 
 func routesOf(specs ...api.ServiceSpec) (routes []route) {
-	for _, spec := range specs {
-		for _, r := range spec.HTTP {
-			routes = append(routes, route{r, spec.Name})
+	for i := range specs {
+		for _, r := range specs[i].HTTP {
+			routes = append(routes, route{r, specs[i].Name})
 		}
 	}
 	return routes
 }
 
+// table has routes by their host name.
+type table map[string][]route
+
+func tableOf(lists ...[]route) table {
+	t := make(table)
+	for _, routes := range lists {
+		for _, r := range routes {
+			t[r.Host] = append(t[r.Host], r)
+		}
+	}
+	return t
+}
+
 // same returns the route for the same requests, or nil.
-func (r *route) same(among []route) *route {
-	if at := slices.IndexFunc(among, func(o route) bool { return r.SameRequests(o.HTTPRoute) }); at >= 0 {
-		return &among[at]
+func (r *route) same(among table) *route {
+	routes := among[r.Host]
+	if at := slices.IndexFunc(routes, func(o route) bool { return r.SameRequests(o.HTTPRoute) }); at >= 0 {
+		return &routes[at]
 	}
 	return nil
 }
 
-// heir returns the route that gets the requests of r without it, or nil.
-func (r *route) heir(among []route) (best *route) {
-	for i, o := range among {
+// heir returns the route that gets the requests of r without it, or nil. Of two routes with one path, that is the
+// route of the exact host name.
+func (r *route) heir(among table) (best *route) {
+	_, domain, _ := strings.Cut(r.Host, ".")
+	for _, o := range slices.Concat(among[r.Host], among["*."+domain]) {
 		if r.below(o) && (best == nil || len(o.Path) > len(best.Path)) {
-			best = &among[i]
+			best = &o
 		}
 	}
 	return best
@@ -50,15 +65,13 @@ func (r *route) below(o route) bool {
 	return (o.Host == r.Host || o.Host == "*."+domain) && strings.HasPrefix(r.Path+"/", o.Path+"/")
 }
 
-// Releases yields the services of a stack's releases, from the newest to the target of the rollback.
-type Releases = iter.Seq2[[]api.ServiceSpec, error]
-
-// Restore returns specs, the services of the target, with their routes after the rollback. They also keep the other
-// parts of today's specs that api.ServiceSpec.BackTo keeps.
+// Restore returns the services of the target with their routes after the rollback. They also keep the other parts of
+// today's specs that api.ServiceSpec.BackTo keeps. since has the services of each release, from the newest to the target.
 //
 // No route takes its form from the target, which may lack a password that came later. Today's routes stay, and
 // a route that the stack has lost since returns in its last form. The target only says which service gets a route.
-func Restore(snap *api.Snapshot, stack string, since Releases, specs []api.ServiceSpec) (restored []api.ServiceSpec, warnings []string, _ error) {
+func Restore(snap *api.Snapshot, stack string, since [][]api.ServiceSpec) (restored []api.ServiceSpec, warnings []string) {
+	specs := since[len(since)-1]
 	var own, all []route
 	for _, svc := range find.Services(snap, "") {
 		if all = append(all, routesOf(svc.Spec)...); svc.Stack == stack {
@@ -66,12 +79,8 @@ func Restore(snap *api.Snapshot, stack string, since Releases, specs []api.Servi
 		}
 	}
 	wanted := routesOf(specs...)
-	lost, err := lostRoutes(since, wanted, own)
-	if err != nil {
-		return nil, nil, err
-	}
-	back, warnings := returnable(snap, lost, all)
-	byService := assign(slices.Concat(own, back), wanted, specs)
+	back, warnings := returnable(snap, lostRoutes(since, wanted, own), all)
+	byService := assign(slices.Concat(own, back), tableOf(wanted), specs)
 	for _, old := range specs {
 		today := old
 		if svc := snap.ServiceByName(old.Name); svc != nil {
@@ -80,20 +89,23 @@ func Restore(snap *api.Snapshot, stack string, since Releases, specs []api.Servi
 		today.HTTP = byService[old.Name]
 		restored = append(restored, today.BackTo(&old))
 	}
-	return restored, warnings, nil
+	return restored, warnings
 }
 
 // assign gives routes to the target's services, whose own routes are wanted.
-func assign(routes, wanted []route, specs []api.ServiceSpec) map[string][]api.HTTPRoute {
+func assign(routes []route, wanted table, specs []api.ServiceSpec) map[string][]api.HTTPRoute {
+	stays := make(map[string]bool)
+	for i := range specs {
+		stays[specs[i].Name] = specs[i].NoRoutes() == ""
+	}
 	byService := make(map[string][]api.HTTPRoute)
 	for _, r := range routes {
-		stays := slices.ContainsFunc(specs, func(s api.ServiceSpec) bool { return s.Name == r.service && s.NoRoutes() == "" })
 		was, heir := r.same(wanted), r.heir(wanted)
 		switch {
-		case r.Shares() && slices.ContainsFunc(wanted, func(o route) bool { return o.service == r.service && r.SameRequests(o.HTTPRoute) }):
+		case r.Shares() && slices.ContainsFunc(wanted[r.Host], func(o route) bool { return o.service == r.service && r.SameRequests(o.HTTPRoute) }):
 		case was != nil:
 			r.service = was.service
-		case stays:
+		case stays[r.service]:
 		case r.Guarded() && heir != nil: // otherwise the heir would serve the path to everybody
 			r.service, r.Port, r.Protocol, r.ProxyProtocol, r.Strip = heir.service, heir.Port, heir.Protocol, heir.ProxyProtocol, false
 		default:
@@ -106,22 +118,28 @@ func assign(routes, wanted []route, specs []api.ServiceSpec) map[string][]api.HT
 
 // lostRoutes returns the last form of the wanted routes that the stack does not have today, and of the protected
 // routes that were below them.
-func lostRoutes(since Releases, wanted, today []route) (lost []route, _ error) {
-	missing := slices.DeleteFunc(slices.Clone(wanted), func(r route) bool { return r.same(today) != nil })
-	for specs, err := range since {
-		if err != nil || len(missing) == 0 {
-			return lost, err
+func lostRoutes(since [][]api.ServiceSpec, wanted, today []route) (lost []route) {
+	missing := without(wanted, today)
+	for _, specs := range since {
+		if len(missing) == 0 {
+			break
 		}
-		had, known := routesOf(specs...), slices.Concat(today, lost)
-		found := slices.DeleteFunc(slices.Clone(had), func(r route) bool { return r.same(missing) == nil })
-		for _, r := range had {
-			if r.same(known) == nil && (r.same(missing) != nil || r.Guarded() && r.heir(found) != nil) {
+		had, sought := routesOf(specs...), tableOf(missing)
+		found := tableOf(slices.DeleteFunc(slices.Clone(had), func(r route) bool { return r.same(sought) == nil }))
+		for _, r := range without(had, slices.Concat(today, lost)) {
+			if r.same(sought) != nil || (r.Guarded() && r.heir(found) != nil) {
 				lost = append(lost, r)
 			}
 		}
-		missing = slices.DeleteFunc(missing, func(r route) bool { return r.same(had) != nil })
+		missing = without(missing, had)
 	}
-	return lost, nil
+	return lost
+}
+
+// without returns the routes for whose requests the others have no route.
+func without(routes, others []route) []route {
+	known := tableOf(others)
+	return slices.DeleteFunc(slices.Clone(routes), func(r route) bool { return r.same(known) != nil })
 }
 
 // returnable returns the lost routes that fit among today's routes of the cluster, and warns about the others.
@@ -132,8 +150,10 @@ func returnable(snap *api.Snapshot, lost, today []route) (routes []route, warnin
 			taken[key] = r.service
 		}
 	}
+	present := tableOf(today)
+	unprotected := slices.DeleteFunc(slices.Clone(lost), func(r route) bool { return r.removedSecret(snap) == "" })
 	for _, r := range lost {
-		if why := obstacle(snap, r, lost, today, taken); why != "" {
+		if why := obstacle(snap, r, unprotected, present, taken); why != "" {
 			warnings = append(warnings, fmt.Sprintf("the route %s%s does not return: %s; to get it back, deploy a compose file that has it", r.Host, r.Path, why))
 		} else {
 			routes = append(routes, r)
@@ -142,8 +162,8 @@ func returnable(snap *api.Snapshot, lost, today []route) (routes []route, warnin
 	return routes, warnings
 }
 
-// obstacle says why a lost route cannot return; "" if it can.
-func obstacle(snap *api.Snapshot, r route, lost, today []route, taken map[api.RouteKey]string) string {
+// obstacle says why a lost route cannot return; "" if it can. unprotected has the lost routes that lack a secret.
+func obstacle(snap *api.Snapshot, r route, unprotected []route, today table, taken map[api.RouteKey]string) string {
 	for key := range r.Keys() {
 		if service := taken[key]; service != "" {
 			return "service " + service + " has " + key.String()
@@ -152,11 +172,19 @@ func obstacle(snap *api.Snapshot, r route, lost, today []route, taken map[api.Ro
 	if heir := r.heir(today); heir != nil && heir.Guarded() {
 		return "it would bypass the protection of " + heir.Host + heir.Path
 	}
-	for _, inner := range lost { // r itself, and the paths that it would serve in place of their routes
-		for _, secret := range []string{inner.Auth, inner.Certificate} {
-			if secret != "" && inner.below(r) && snap.FileByName(api.ClassSecret, secret) == nil {
-				return "the secret " + secret + " was removed"
-			}
+	for _, inner := range unprotected { // r itself, and the paths that it would serve in place of their routes
+		if inner.below(r) {
+			return "the secret " + inner.removedSecret(snap) + " was removed"
+		}
+	}
+	return ""
+}
+
+// removedSecret returns the name of a secret that the route needs and the cluster lacks, or "".
+func (r *route) removedSecret(snap *api.Snapshot) string {
+	for _, secret := range []string{r.Auth, r.Certificate} {
+		if secret != "" && snap.FileByName(api.ClassSecret, secret) == nil {
+			return secret
 		}
 	}
 	return ""

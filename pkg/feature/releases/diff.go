@@ -53,11 +53,11 @@ func (h history) read(number int, c *content) error {
 // unify gives versions of files the IDs that they have in another release, if the data are equal. A rollback
 // stores old data under a new ID.
 func (c *content) unify(other *content, snap *api.Snapshot) {
-	ids := make(map[api.FileID]api.FileID)
+	ids, others := make(map[api.FileID]api.FileID), byName(other.Files)
 	for i := range c.Files {
 		v := &c.Files[i]
-		for _, o := range other.Files {
-			if a, b := dataOf(snap, v.ID), dataOf(snap, o.ID); v.sameName(o) && a != nil && b != nil && bytes.Equal(a.Data, b.Data) {
+		for _, o := range others[v.name()] {
+			if a, b := dataOf(snap, v.ID), dataOf(snap, o.ID); a != nil && b != nil && bytes.Equal(a.Data, b.Data) {
 				ids[v.ID] = o.ID
 			}
 		}
@@ -71,20 +71,35 @@ func (c *content) unify(other *content, snap *api.Snapshot) {
 	}
 }
 
-func (v version) sameName(other version) bool { return v.Class == other.Class && v.Name == other.Name }
+// fileName is what the versions of a secret or config have in common.
+type fileName struct {
+	class api.FileClass
+	name  string
+}
+
+func (v version) name() fileName { return fileName{v.Class, v.Name} }
+
+func byName(versions []version) map[fileName][]version {
+	groups := make(map[fileName][]version, len(versions))
+	for _, v := range versions {
+		groups[v.name()] = append(groups[v.name()], v)
+	}
+	return groups
+}
 
 func diffFiles(old, next []version) (objects []api.PlannedObject) {
+	before, after := byName(old), byName(next)
 	for _, v := range next {
 		o := api.PlannedObject{Kind: string(v.Class), Name: v.Name, Action: api.ActionCreated}
-		if slices.ContainsFunc(old, v.sameName) {
+		if len(before[v.name()]) > 0 {
 			o.Action, o.Fields = api.ActionUpdated, []api.FieldChange{{Field: "content", From: api.Hidden, To: api.Hidden}}
 		}
-		if !slices.ContainsFunc(old, func(was version) bool { return was.ID == v.ID }) {
+		if !slices.ContainsFunc(before[v.name()], func(was version) bool { return was.ID == v.ID }) {
 			objects = append(objects, o)
 		}
 	}
 	for _, v := range old {
-		if !slices.ContainsFunc(next, v.sameName) {
+		if len(after[v.name()]) == 0 {
 			objects = append(objects, api.PlannedObject{Kind: string(v.Class), Name: v.Name, Action: api.ActionRemoved})
 		}
 	}
@@ -96,12 +111,16 @@ func diffFiles(old, next []version) (objects []api.PlannedObject) {
 
 // diffNetworks lists the networks whose settings differ. The services show which networks come and go.
 func diffNetworks(old, next []api.NetworkSpec) (objects []api.PlannedObject) {
+	before := make(map[string]api.NetworkSpec)
+	for _, n := range old {
+		before[n.Name] = n
+	}
 	for _, n := range next {
-		at := slices.IndexFunc(old, func(was api.NetworkSpec) bool { return was.Name == n.Name })
-		if at < 0 {
+		was, existed := before[n.Name]
+		if !existed {
 			continue
 		}
-		if fields := change.CompareNetworks(old[at], n); len(fields) > 0 {
+		if fields := change.CompareNetworks(was, n); len(fields) > 0 {
 			objects = append(objects, api.PlannedObject{Kind: string(api.KindNetwork), Name: n.Name, Action: api.ActionUpdated, Fields: fields})
 		}
 	}

@@ -5,6 +5,7 @@
 //	outcome.go   the leader's step, which records how a release has ended; copies.go keeps old secrets and configs
 //	goal.go      which services a release answers for; judge.go gives commands and notifications the same answer
 //	rollback.go  turns a release into a deploy; rules.go keeps its ports guarded
+//	obstacles.go says why a rollback to a release is impossible
 //	atomic.go    returns a stack from a failed atomic release; atomic_steps.go, atomic_guards.go and atomic_outage.go say what stays
 //	undone.go    keeps a rollback from returning to what an earlier one has undone; skipped.go, to what has never worked
 //	secrets.go   keeps a rollback from bringing back a revoked secret
@@ -13,7 +14,9 @@
 package releases
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -58,29 +61,41 @@ func (s server) state() *api.Snapshot {
 func (s server) list(ctx context.Context, req *api.ReleasesRequest) (*api.ReleaseList, error) {
 	snap := s.state()
 	all := histories(snap)
-	wanted := slices.Concat(api.Sorted(all)...)
 	if req.Stack != "" {
 		if err := checkStack(snap, req.Stack); err != nil {
 			return nil, err
 		}
-		wanted = all[req.Stack]
+		maps.DeleteFunc(all, func(stack string, _ history) bool { return stack != req.Stack })
 	}
-	list, err := wanted.releases()
-	if err != nil || !req.Check {
+	if !req.Check {
+		list, err := slices.Concat(api.Sorted(all)...).releases()
 		return &api.ReleaseList{Releases: list}, err
+	}
+	list, err := listChecked(snap, all)
+	if err != nil {
+		return nil, err
 	}
 	gone := s.goneImages(ctx, snap, list...)
 	for i := range list {
 		r := &list[i]
-		_, err := planRollback(snap, &api.RollBackStackRequest{Stack: r.Stack, To: r.Number})
-		if err == nil {
-			err = gone.check(r)
-		}
-		if err != nil {
-			r.CannotReturn = err.Error()
+		if err := gone.check(r); err != nil {
+			r.CannotReturn = cmp.Or(r.CannotReturn, err.Error())
 		}
 	}
 	return &api.ReleaseList{Releases: list}, nil
+}
+
+// listChecked is like List for some stacks, and sets CannotReturn unless only images are missing.
+func listChecked(snap *api.Snapshot, all map[string]history) ([]api.Release, error) {
+	list, now := []api.Release{}, todayOf(snap)
+	for _, h := range api.Sorted(all) {
+		checked, err := now.checked(h)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, checked...)
+	}
+	return list, nil
 }
 
 func (s server) diff(_ context.Context, req *api.ReleaseDiffRequest) (*api.ReleaseDiff, error) {

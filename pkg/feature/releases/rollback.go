@@ -43,21 +43,30 @@ func planRollback(snap *api.Snapshot, req *api.RollBackStackRequest) (*rollback,
 		RollbackTo: b.target.Number, Basis: snap,
 		DeployRequest: &api.DeployRequest{Stack: req.Stack, Message: req.Message, Prune: true, Resolve: api.ResolveNever}, // the pins stay
 	}
-	if b.Services, b.warnings, err = pastroutes.Restore(snap, req.Stack, h[at:].newestFirst, c.Services); err != nil {
+	since, err := h[at+1:].servicesNewestFirst()
+	if err != nil {
 		return nil, err
 	}
+	since = append(since, c.Services)
+	b.Services, b.warnings = pastroutes.Restore(snap, req.Stack, since)
 	if req.To == 0 {
 		b.warnOfSkipped(h[at+1:len(h)-1], h.undone())
 	}
-	if err := b.keepRules(h[at:].newestFirst); err != nil {
+	if err := b.keepRules(since); err != nil {
 		return nil, err
 	}
 	if req.KeepSecrets {
 		c.Files = b.keepSecrets(c.Files)
 	}
+	now := todayOf(snap)
+	if err := now.checkObjects(&b.target, c.Networks, c.Files); err != nil {
+		return nil, err
+	}
 	b.keepSettings()
 	b.keepPolicies()
-	return b, cmp.Or(b.addNetworks(c.Networks), b.addFiles(c.Files))
+	b.addNetworks(c.Networks)
+	b.addFiles(now, c.Files)
+	return b, nil
 }
 
 // target returns the place of the release that a request means. By default that is the last successful release
@@ -104,14 +113,16 @@ func (b *rollback) warnOfSkipped(passed history, undone map[int]bool) {
 	}
 }
 
-// newestFirst yields the services of each release.
-func (h history) newestFirst(yield func([]api.ServiceSpec, error) bool) {
+// servicesNewestFirst returns the services of each release.
+func (h history) servicesNewestFirst() (all [][]api.ServiceSpec, _ error) {
 	for _, s := range slices.Backward(h) {
 		var c content
-		if _, err := s.read(&c); !yield(c.Services, err) {
-			return
+		if _, err := s.read(&c); err != nil {
+			return nil, err
 		}
+		all = append(all, c.Services)
 	}
+	return all, nil
 }
 
 // keepSettings keeps a scale that a user has set by hand. A service that comes back gets the credentials that the
@@ -153,17 +164,35 @@ func (b *rollback) keepPolicies() {
 			used[p.Volume] = &p.BackupPolicy
 		}
 	}
+	users := volumeUsers(b.Services)
 	for _, source := range api.SortedKeys(used) {
-		givePolicy(b.Services, source, used[source])
+		givePolicy(users[source], source, used[source])
 	}
+}
+
+// volumeUsers returns the services that mount each volume, or have a policy for it.
+func volumeUsers(specs []api.ServiceSpec) map[string][]*api.ServiceSpec {
+	users := make(map[string][]*api.ServiceSpec)
+	for i := range specs {
+		spec, sources := &specs[i], make(map[string]bool)
+		for _, m := range spec.Task.Mounts {
+			sources[m.Source] = true
+		}
+		for _, p := range spec.Backups {
+			sources[p.Volume] = true
+		}
+		for source := range sources {
+			users[source] = append(users[source], spec)
+		}
+	}
+	return users
 }
 
 // givePolicy replaces the policies of a volume in specs; next may be nil. A dump goes to one service: the one that
 // has it already, or else the first that writes to the volume.
-func givePolicy(specs []api.ServiceSpec, source string, next *api.BackupPolicy) {
+func givePolicy(specs []*api.ServiceSpec, source string, next *api.BackupPolicy) {
 	var takers []*api.ServiceSpec
-	for i := range specs {
-		spec := &specs[i]
+	for _, spec := range specs {
 		had := slices.ContainsFunc(spec.Backups, func(p api.BackupPolicy) bool { return reflect.DeepEqual(&p, next) })
 		if spec.Backups = slices.DeleteFunc(slices.Clone(spec.Backups), func(p api.BackupPolicy) bool { return p.Volume == source }); len(spec.Backups) == 0 {
 			spec.Backups = nil
@@ -186,45 +215,31 @@ func givePolicy(specs []api.ServiceSpec, source string, next *api.BackupPolicy) 
 }
 
 // addNetworks adds the release's networks. A network that exists keeps today's settings, such as its encryption.
-func (b *rollback) addNetworks(networks []api.NetworkSpec) error {
+func (b *rollback) addNetworks(networks []api.NetworkSpec) {
 	for _, n := range networks {
-		switch today := b.snap.NetworkByName(n.Name); {
-		case today != nil:
-			n.Internal, n.Encrypted = today.Internal, today.Encrypted
-		case n.External:
-			return api.Errorf(api.CodeNotFound, "release %[1]d needs the network %[2]s, which was removed: create it again with `orch network create %[2]s`", b.RollbackTo, n.Name)
+		if present := b.snap.NetworkByName(n.Name); present != nil {
+			n.Internal, n.Encrypted = present.Internal, present.Encrypted
 		}
 		b.Networks = append(b.Networks, n)
 	}
-	return nil
 }
 
-// addFiles adds the release's secrets and configs. Today's content stands in for a file that does not belong to the
-// stack, that a route uses, or whose old content is gone.
-func (b *rollback) addFiles(versions []version) error {
-	guards := make(map[string]bool)
-	for _, svc := range b.snap.Services {
-		for _, name := range svc.Spec.RouteSecrets() {
-			guards[name] = true
-		}
-	}
+// addFiles adds the release's secrets and configs, which checkObjects has accepted. Today's content stands in for a file
+// that does not belong to the stack, that a route uses, or whose old content is gone.
+func (b *rollback) addFiles(now *today, versions []version) {
 	for i := range b.Services {
-		for _, name := range b.Services[i].RouteSecrets() {
-			guards[name] = true
+		for _, name := range b.Services[i].RouteSecrets() { // a route returns only if its secrets exist
+			now.routeSecrets[name] = true
 		}
 	}
+	added := make(map[fileName]bool)
 	for _, v := range versions {
-		old, today := dataOf(b.snap, v.ID), b.snap.FileByName(v.Class, v.Name)
-		if today != nil && !v.External && today.Stack != "" && today.Stack != b.Stack {
-			return api.Errorf(api.CodeConflict, "release %d needs the %s %s, whose name now belongs to stack %s", b.RollbackTo, v.Class, v.Name, today.Stack)
-		}
-		own := !v.External && old != nil && (today == nil || change.OwnerOfFile(today) == b.Stack)
+		old, present := dataOf(b.snap, v.ID), b.snap.FileByName(v.Class, v.Name)
+		own := now.isRestorable(b.Stack, v)
 		switch {
-		case own && (v.Class != api.ClassSecret || !guards[v.Name]):
+		case present == nil, own && !now.isInRoute(v):
 			v.Data = old.Data
-		case today == nil:
-			return api.Errorf(api.CodeNotFound, "release %[1]d needs the %[2]s %[3]s, which was removed: create it again with `orch %[2]s create %[3]s FILE`", b.RollbackTo, v.Class, v.Name)
-		case old != nil && bytes.Equal(old.Data, today.Data):
+		case old != nil && bytes.Equal(old.Data, present.Data):
 			v.External = true
 		case own:
 			v.External = true
@@ -233,11 +248,11 @@ func (b *rollback) addFiles(versions []version) error {
 			v.External = true
 			b.warn("%s %s keeps today's content: the history does not have its content of release %d", v.Class, v.Name, b.RollbackTo)
 		}
-		if !slices.ContainsFunc(b.Files, func(f api.FileSpec) bool { return f.Class == v.Class && f.Name == v.Name }) {
+		if !added[v.name()] {
+			added[v.name()] = true
 			b.Files = append(b.Files, v.FileSpec)
 		}
 	}
-	return nil
 }
 
 // describe returns the plan for users. It names the secrets and configs that go back, and the jobs that run.
@@ -252,24 +267,29 @@ func (b *rollback) describe(p *change.Plan) *api.Plan {
 			objects = append(objects, o)
 		}
 	}
-	inUse := usedBy(p.Before(), b.Stack, find.Services(p.Before(), b.Stack)).Files
+	inUse := byName(usedBy(p.Before(), b.Stack, find.Services(p.Before(), b.Stack)).Files)
 	for _, f := range b.Files {
 		same := func(v version) bool {
-			today := p.Before().Files[v.ID]
-			return v.Class == f.Class && v.Name == f.Name && today != nil && bytes.Equal(today.Data, f.Data)
+			present := p.Before().Files[v.ID]
+			return present != nil && bytes.Equal(present.Data, f.Data)
 		}
-		if !f.External && !slices.ContainsFunc(inUse, same) {
+		if !f.External && !slices.ContainsFunc(inUse[fileName{f.Class, f.Name}], same) {
 			objects = append(objects, api.PlannedObject{Kind: string(f.Class), Name: f.Name, Action: api.ActionGoesBack})
+		}
+	}
+	starts := make(map[string]bool)
+	for _, s := range plan.Steps {
+		if s.Verb == api.StepStart {
+			starts[s.Service] = true
 		}
 	}
 	warnings := slices.Clone(b.warnings)
 	for _, o := range p.Outcomes {
 		name := o.Service.Spec.Name
-		starts := slices.ContainsFunc(plan.Steps, func(s api.Step) bool { return s.Service == name && s.Verb == api.StepStart })
 		switch {
 		case o.Action == api.ActionRemoved:
 			warnings = append(warnings, fmt.Sprintf("service %s is removed, because release %d does not have it; its named volumes stay", name, b.RollbackTo))
-		case starts && (o.Service.Spec.Mode.Job() || len(p.After().Awaiting(o.Service)) > 0):
+		case starts[name] && (o.Service.Spec.Mode.Job() || len(p.After().Awaiting(o.Service)) > 0):
 			objects = append(objects, api.PlannedObject{Kind: "job", Name: name, Action: api.ActionRuns})
 		}
 	}

@@ -2,7 +2,6 @@ package releases
 
 import (
 	"cmp"
-	"iter"
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -13,30 +12,47 @@ import (
 // unless it was removed since. The release's rules apply only where the last form has none.
 
 // forms has the services of a stack today, and then in each release back to the rollback's target.
-type forms [][]api.ServiceSpec
+type forms []form
 
-// keepRules gives the restored services their last rules for clients. since yields the releases, the newest first.
-func (b *rollback) keepRules(since iter.Seq2[[]api.ServiceSpec, error]) error {
-	var today []api.ServiceSpec
-	for _, svc := range find.Services(b.snap, b.Stack) {
-		today = append(today, svc.Spec)
-	}
-	all := forms{today}
-	for specs, err := range since {
-		if err != nil {
-			return err
+// form has the services of a stack at one time.
+type form struct {
+	specs       []api.ServiceSpec
+	byName      map[string]int   // places in specs
+	byPublished map[uint16][]int // likewise
+}
+
+func formOf(specs []api.ServiceSpec) form {
+	f := form{specs: specs, byName: make(map[string]int), byPublished: make(map[uint16][]int)}
+	for i := range specs {
+		f.byName[specs[i].Name] = i
+		for _, port := range specs[i].Ports {
+			if port.Published != 0 {
+				f.byPublished[port.Published] = append(f.byPublished[port.Published], i)
+			}
 		}
-		all = append(all, specs)
+	}
+	return f
+}
+
+// keepRules gives the restored services their last rules for clients. since has the releases, the newest first.
+func (b *rollback) keepRules(since [][]api.ServiceSpec) error {
+	var present []api.ServiceSpec
+	for _, svc := range find.Services(b.snap, b.Stack) {
+		present = append(present, svc.Spec)
+	}
+	all := forms{formOf(present)}
+	for _, specs := range since {
+		all = append(all, formOf(specs))
 	}
 	for i := range b.Services {
 		spec := &b.Services[i]
 		last := all.lastService(spec.Name)
+		if err := checkNetworkMode(b.RollbackTo, spec.Name, spec.Task.NetworkMode, slices.ContainsFunc(last.Ports, isGuarded)); err != nil {
+			return err
+		}
 		if spec.Task.NetworkMode != api.NetworkHost {
 			b.keepPortRules(spec, all)
 			b.keepLimit(spec, last)
-		} else if slices.ContainsFunc(last.Ports, isGuarded) {
-			return api.Errorf(api.CodeConflict, "release %d runs %s with network_mode: host, which would end the x-orch.allow of its port: "+
-				"guard the port in the nodes' firewalls, deploy the service without allow, and roll back with --to %[1]d", b.RollbackTo, spec.Name)
 		}
 	}
 	return nil
@@ -83,11 +99,9 @@ func isGuarded(port api.Port) bool { return port.Allow.Restricts() }
 
 // lastService returns the last form of a service of the target.
 func (all forms) lastService(name string) *api.ServiceSpec {
-	for _, specs := range all {
-		for i := range specs {
-			if specs[i].Name == name {
-				return &specs[i]
-			}
+	for _, f := range all {
+		if at, has := f.byName[name]; has {
+			return &f.specs[at]
 		}
 	}
 	return &api.ServiceSpec{}
@@ -95,10 +109,15 @@ func (all forms) lastService(name string) *api.ServiceSpec {
 
 // lastPort returns the last form of a restored service's port.
 func (all forms) lastPort(restored *api.ServiceSpec, port api.Port) api.Port {
-	for _, specs := range all {
+	for _, f := range all {
+		places := slices.Clone(f.byPublished[port.Published])
+		if at, has := f.byName[restored.Name]; has {
+			places = append(places, at)
+		}
+		slices.Sort(places)
 		var found []api.Port
-		for i := range specs {
-			found = append(found, successors(restored, port, &specs[i])...)
+		for _, at := range slices.Compact(places) {
+			found = append(found, successors(restored, port, &f.specs[at])...)
 		}
 		if same := slices.IndexFunc(found, port.SamePlace); same >= 0 {
 			return found[same]
