@@ -175,6 +175,11 @@ func (s *ServiceSpec) problem(networks map[string]bool) string {
 			return fmt.Sprintf("it has aliases on network %s, but is not on that network", n)
 		}
 	}
+	for _, m := range s.Task.Mounts {
+		if m.NamedVolume() && strings.HasPrefix(m.Source, "-") { // Docker refuses it too
+			return fmt.Sprintf("the name of volume %q begins with a dash, so commands would take it for a flag: choose another name", m.Source)
+		}
+	}
 	for _, p := range s.Ports {
 		if p.Target == 0 || p.Protocol != TCP && p.Protocol != UDP {
 			return "a published port needs a target port and the protocol tcp or udp"

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -82,7 +83,7 @@ func adoptFiles(snap *api.Snapshot, stack string, wanted func(*api.File) bool) (
 func mayDeclare(stack string, spec api.FileSpec, known *api.File) error {
 	switch {
 	case spec.External && known == nil:
-		return api.Errorf(api.CodeNotFound, "%s %s is external but does not exist: create it with `orch %s create %s FILE`", spec.Class, spec.Name, spec.Class, spec.Name)
+		return api.Errorf(api.CodeNotFound, "%s %s is external but does not exist: create it with `orch %s create %s FILE`", spec.Class, spec.Name, spec.Class, shell.Word(spec.Name))
 	case spec.External || known == nil || known.Stack == stack:
 		return nil
 	case known.Stack == "":

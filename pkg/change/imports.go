@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
@@ -51,7 +52,7 @@ func (p *Plan) checkReach(v *api.VolumeImport) error {
 		svc := p.after.Services[id]
 		if node != nil && v.IsMountedBy(&svc.Spec.Task) && !find.Suits(&svc.Spec.Placement, node) {
 			return api.Errorf(api.CodeConflict, "volume %s would get a copy of %s, but the constraints of service %s exclude that node: "+
-				"deploy the volume without those constraints first, and then run `orch volume move %[1]s --node NODE`", v.Volume, v.From(), svc.Spec.Name)
+				"deploy the volume without those constraints first, and then run `orch volume move %[1]s --node NODE`", shell.Word(v.Volume), v.From(), svc.Spec.Name)
 		}
 	}
 	return nil

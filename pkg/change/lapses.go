@@ -2,10 +2,10 @@ package change
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -140,18 +140,11 @@ func lapseIDs(lapses []Lapse) (ids []api.LapseID) {
 	return ids
 }
 
-// plainWord matches what no shell changes. The name of a host or a volume may have other characters, such as * or {.
-var plainWord = regexp.MustCompile(`^[\w:./@=+-]+$`)
-
 // acceptFlags returns the flags that accept lapses, ready to be pasted.
 func acceptFlags(lapses []Lapse) string {
 	var flags []string
 	for _, id := range lapseIDs(lapses) {
-		word := string(id)
-		if !plainWord.MatchString(word) {
-			word = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
-		}
-		flags = append(flags, "--accept "+word)
+		flags = append(flags, "--accept "+shell.Word(id))
 	}
 	return strings.Join(flags, " ")
 }

@@ -1,6 +1,7 @@
 package change
 
 import (
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/ipam"
 )
@@ -13,7 +14,7 @@ func planNetworks(snap *api.Snapshot, req *api.DeployRequest, newID func() strin
 		old := snap.NetworkByName(spec.Name)
 		switch {
 		case spec.External && (old == nil || old.Removing && old.Stack == ""):
-			return nil, api.Errorf(api.CodeNotFound, "network %s is external but does not exist: create it with `orch network create %s`", spec.Name, spec.Name)
+			return nil, api.Errorf(api.CodeNotFound, "network %s is external but does not exist: create it with `orch network create %s`", spec.Name, shell.Operand(spec.Name))
 		case old == nil:
 			changes = append(changes, api.Change{Network: &api.Network{
 				ID: api.NetworkID(newID()), Name: spec.Name, Stack: req.Stack, Internal: spec.Internal, Encrypted: spec.Encrypted,

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -21,7 +22,7 @@ func OwnLabels(labels map[string]string) map[string]string {
 
 // HowToJoin returns the command that makes a service part of a stack.
 func HowToJoin(stack, service string) string {
-	return "`docker service update --label-add " + stackLabel + "=" + stack + " " + service + "`"
+	return "`docker service update --label-add " + stackLabel + "=" + shell.Word(stack) + " " + shell.Word(service) + "`"
 }
 
 // KeepTasks returns next, or old if the other command has made old of the same file. The result has next's credentials.

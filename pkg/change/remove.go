@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
 )
@@ -62,7 +63,7 @@ func (e RemoveStacks) apply(p *Plan) error {
 		p.Add(files...)
 		for _, f := range api.Sorted(p.after.Files) {
 			if f.Stack == "" && StackOfFile(f) == stack {
-				p.Warn("%s %s came from Docker Swarm, and stays: `orch %[1]s rm %[2]s` removes it", f.Class, f.Name)
+				p.Warn("%s %s came from Docker Swarm, and stays: `orch %[1]s rm %[2]s` removes it", f.Class, shell.Word(f.Name))
 			}
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/orchestrator"
@@ -131,7 +132,7 @@ func checkMigrations(snap *api.Snapshot, svc *api.Service, restarted []*api.Serv
 		}
 		if _, gaveUp := orchestrator.Ended(snap, migration, find.Tasks(snap, migration.ID)); gaveUp {
 			return api.Errorf(api.CodeConflict, "service %[1]s would wait for %[2]s, which has failed: fix it and deploy again, or run it again with `orch restart %[2]s`. "+
-				"`orch restart --detach %[1]s.1` restarts a task in its present version", svc.Spec.Name, d.Service)
+				"`orch restart --detach %[1]s.1` restarts a task in its present version", svc.Spec.Name, shell.Word(d.Service))
 		}
 	}
 	return nil

@@ -3,6 +3,7 @@ package change
 import (
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -34,7 +35,7 @@ func checkSidecars(snap *api.Snapshot, services []*api.Service) error {
 		}
 		if owner := snap.ServiceByName(name); owner != nil && n > owner.Spec.Replicas {
 			return api.Errorf(api.CodeInvalid, "service %s has the network of %s, which has fewer replicas (%d, not %d): scale both with `orch service scale %s=%d %s=%d`",
-				svc.Spec.Name, name, owner.Spec.Replicas, n, name, n, svc.Spec.Name, n)
+				svc.Spec.Name, name, owner.Spec.Replicas, n, shell.Word(name), n, svc.Spec.Name, n)
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
 )
@@ -64,7 +65,7 @@ func steer(snap *api.Snapshot, svc *api.Service, action api.Steer, now time.Time
 		case !svc.InCanary():
 			return nil, "", api.Errorf(api.CodeConflict, "service %s has no canary that waits: an update starts one if the service has x-orch.canary", name)
 		case u.Paused():
-			return nil, "", api.Errorf(api.CodeConflict, "the update of service %[1]s is paused (%[2]s): first run `orch service resume %[1]s`", name, u.Message)
+			return nil, "", api.Errorf(api.CodeConflict, "the update of service %[1]s is paused (%[2]s): first run `orch service resume %[1]s`", shell.Word(name), u.Message)
 		}
 		return svc.Promoted(now), api.ActionPromoted, nil
 	}

@@ -3,6 +3,7 @@ package change
 import (
 	"slices"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/network"
 )
@@ -65,7 +66,7 @@ func touchUsed(snap, after *api.Snapshot, changes []api.Change) ([]api.Change, e
 			switch {
 			case old.Task.Uses(ref.ID):
 			case file == nil: // a rollback needs it
-				return nil, api.Errorf(api.CodeNotFound, "service %s needs the %s %s, which was removed: create it again with `orch %[2]s create %[3]s FILE`", c.Service.Spec.Name, ref.Class, ref.Name)
+				return nil, api.Errorf(api.CodeNotFound, "service %s needs the %s %s, which was removed: create it again with `orch %[2]s create %[3]s FILE`", c.Service.Spec.Name, ref.Class, shell.Word(ref.Name))
 			default:
 				touch(api.Change{File: file})
 			}
@@ -75,7 +76,7 @@ func touchUsed(snap, after *api.Snapshot, changes []api.Change) ([]api.Change, e
 			switch {
 			case slices.Contains(old.RouteSecrets(), name):
 			case file == nil:
-				return nil, api.Errorf(api.CodeNotFound, "an HTTP route of service %s needs the secret %s, which does not exist: create it with `orch secret create %s FILE`", c.Service.Spec.Name, name, name)
+				return nil, api.Errorf(api.CodeNotFound, "an HTTP route of service %s needs the secret %s, which does not exist: create it with `orch secret create %s FILE`", c.Service.Spec.Name, name, shell.Word(name))
 			default:
 				touch(api.Change{File: file})
 			}

@@ -6,6 +6,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/volume"
 )
@@ -136,7 +137,7 @@ func (f *forecast) warnLeft(c *api.Consequences) (warnings []string) {
 		case svc == nil || len(f.live[svc.ID]) == 0 || svc.Spec.Mode.Global() && svc == f.before.Services[svc.ID]:
 		case use.Anonymous:
 			warnings = append(warnings, fmt.Sprintf("service %[1]s: its data in the anonymous volume %[2]s stays on %[3]s, where no task uses it any more; new tasks start without it. "+
-				"To copy the data, find the volume there: docker volume ls --filter label=orch.service=%[1]s", use.Service, use.Volume, use.Node))
+				"To copy the data, find the volume there: docker volume ls --filter label=orch.service=%[1]s", shell.Word(use.Service), use.Volume, use.Node))
 		default:
 			warnings = append(warnings, fmt.Sprintf("service %s: the data of volume %s stays on %s, where no task uses it any more", use.Service, use.Volume, use.Node))
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -38,5 +39,5 @@ func (s *scan) warnSecondStack(model *types.Project, usual string, askDeployed f
 	}
 	s.warnAt("services."+stack,
 		fmt.Sprintf("the argument %[1]s names a stack, not this service: all services go into a second stack, %[1]s, beside %[2]s", stack, usual),
-		fmt.Sprintf("to update %[2]s, run `orch deploy %[2]s`, and unchanged services keep their tasks; `orch stack rm %[1]s` removes the second stack", stack, usual))
+		fmt.Sprintf("to update %[2]s, run `orch deploy %[2]s`, and unchanged services keep their tasks; `orch stack rm %[1]s` removes the second stack", shell.Word(stack), shell.Word(usual)))
 }

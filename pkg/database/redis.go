@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -57,7 +58,7 @@ func RedisArguments(spec *api.TaskSpec) string {
 func quoted(words []string) string {
 	var line []string
 	for _, word := range words {
-		line = append(line, "'"+strings.ReplaceAll(word, "'", `'\''`)+"'")
+		line = append(line, shell.Quote(word))
 	}
 	return strings.Join(line, " ")
 }

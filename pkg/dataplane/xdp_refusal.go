@@ -8,6 +8,8 @@ import (
 	"github.com/safchain/ethtool"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/orch-dev/orch/internal/shell"
 )
 
 // explainXDP adds the likely reason why native XDP could not be attached, and what to do.
@@ -105,14 +107,14 @@ func (c cardQueues) gveAdvice() string {
 		return c.tooFew(c.channels.MaxTx)
 	}
 	return fmt.Sprintf("%s uses %d receiving and %d sending queues, and XDP needs the same number of both, at most %d: run `ethtool -L %[1]s rx %[4]d tx %[4]d`",
-		c.name, rx, tx, most)
+		shell.Word(c.name), rx, tx, most)
 }
 
 // vethAdvice follows veth_xdp_set. The other end is usually in another namespace, so its queues are unknown.
 func (c cardQueues) vethAdvice() string {
 	reason := c.name + " receives on fewer queues than the other end of its pair sends on"
 	if c.channels.RxCount < c.channels.MaxRx {
-		return fmt.Sprintf("%s: run `ethtool -L %s rx %d`", reason, c.name, c.channels.MaxRx)
+		return fmt.Sprintf("%s: run `ethtool -L %s rx %d`", reason, shell.Word(c.name), c.channels.MaxRx)
 	}
 	return fmt.Sprintf("%s: run `ethtool -L DEVICE tx %d` for the other end", reason, c.channels.RxCount)
 }
@@ -126,7 +128,7 @@ func (c cardQueues) combinedAdvice(most uint32) string {
 		return c.tooFew(c.channels.MaxCombined)
 	}
 	return fmt.Sprintf("%s uses %d of its %d queues, and with XDP it may use only %d: run `ethtool -L %[1]s combined %[4]d`",
-		c.name, c.channels.CombinedCount, c.channels.MaxCombined, most)
+		shell.Word(c.name), c.channels.CombinedCount, c.channels.MaxCombined, most)
 }
 
 func (c cardQueues) tooFew(queues uint32) string {

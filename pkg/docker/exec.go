@@ -15,6 +15,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/docker/internal/dockerd"
 	"github.com/orch-dev/orch/pkg/wait"
@@ -74,7 +75,7 @@ func (e *Engine) Exec(ctx context.Context, id api.TaskID, command *api.Exec, wit
 		code, err = x.awaitExit(ctx)
 	}
 	if err == nil && code == killedCode && (x.output.abandoned || e.ends(ctx, app.ID)) {
-		_, err = with.Err.Write([]byte("orch: the task has ended, and the command was killed with it (see `orch why " + string(id) + "`)\n"))
+		_, err = with.Err.Write([]byte("orch: the task has ended, and the command was killed with it (see `orch why " + shell.Word(id) + "`)\n"))
 	}
 	return code, err
 }

@@ -3,9 +3,9 @@ package doctor
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/orch-dev/orch/internal/manual"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 )
@@ -77,5 +77,5 @@ func banAdvice(ban api.BypassedBan) string {
 	for i, r := range ban.First {
 		ranges[i] = api.ShowClients(r)
 	}
-	return "`orch net block " + strings.Join(ranges, " ") + "`"
+	return "`orch net block " + shell.Words(ranges) + "`"
 }

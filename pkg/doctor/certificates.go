@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 )
@@ -70,7 +71,7 @@ func ownCertificate(h api.HostNameFacts) []Finding {
 
 // orderedCertificate returns what is wrong with a certificate that the cluster gets by itself.
 func orderedCertificate(h api.HostNameFacts) []Finding {
-	do := fmt.Sprintf("fix this problem; orch then requests the certificate again, and `orch http ls --filter name=%s` says when", h.Host)
+	do := fmt.Sprintf("fix this problem; orch then requests the certificate again, and `orch http ls --filter name=%s` says when", shell.Word(h.Host))
 	why := cmp.Or(h.Problem, "no order has been completed; that needs a leader and a running front door")
 	switch v := h.Certificate; {
 	case v == nil:
@@ -87,7 +88,7 @@ func orderedCertificate(h api.HostNameFacts) []Finding {
 func accessFiles(users []api.AccessFacts) (out []Finding) {
 	var first *api.AccessFacts
 	for _, u := range users {
-		do := fmt.Sprintf("`orch user renew %s` writes a new file; `orch user rm %[1]s` if the user is not needed", u.User)
+		do := fmt.Sprintf("`orch user renew %s` writes a new file; `orch user rm %[1]s` if the user is not needed", shell.Word(u.User))
 		switch at := ends(&api.Validity{Ends: u.Ends}); {
 		case u.Left < 0 && u.Renewed:
 		case u.Left < 0:

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -92,7 +93,7 @@ func distant(n end, trips map[end]time.Duration) Finding {
 		texts = append(texts[:mostFarNamed], fmt.Sprintf("over %d ms to %d more nodes", farFrom.Milliseconds(), len(texts)-mostFarNamed))
 	}
 	do := fmt.Sprintf("keep the nodes within %d ms of each other: check the route and the load of %[2]s's uplink, or give its place a cluster of its own. "+
-		"`orch node drain %[2]s` moves its tasks away", farFrom.Milliseconds(), n.name)
+		"`orch node drain %[2]s` moves its tasks away", farFrom.Milliseconds(), shell.Word(n.name))
 	f := bad(Warn, do, "%s is far away: a round trip takes %s. Near 100 ms, nodes may suspect each other although they are healthy", n.name, enumerate(texts))
 	f.Node = n.name
 	return f

@@ -11,6 +11,7 @@ import (
 
 	"github.com/orch-dev/orch/internal/label"
 	"github.com/orch-dev/orch/internal/manual"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 )
@@ -244,7 +245,7 @@ func backupWarnings(answers *api.Answers[api.NodeFacts]) (findings []Finding) {
 func unanswered(name, problem string) Finding {
 	if strings.Contains(problem, label.CertificateExpired) {
 		f := bad(Fail, fmt.Sprintf("the leader replaces it within a minute, or says why not in `journalctl -u orch -g certificate`. If it cannot: "+
-			"`orch node rm --await-volumes %s` on a manager; then `orch leave --force` and `orch join TOKEN` on %[1]s", name), "%s", problem)
+			"`orch node rm --await-volumes %s` on a manager; then `orch leave --force` and `orch join TOKEN` on %[1]s", shell.Word(name)), "%s", problem)
 		f.See = seeRefused
 		return f
 	}

@@ -1,6 +1,10 @@
 package doctor
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/orch-dev/orch/internal/shell"
+)
 
 // directReturn checks whether the network delivers packets that a node sends with another
 // node's address, as direct server return does. The other nodes sent such packets to this
@@ -47,7 +51,7 @@ func directReturn(f *node) []Finding {
 func whatLosesSources(f *node) string {
 	own := ""
 	if f.StrictSource {
-		own = fmt.Sprintf("this node itself drops such packets: `sysctl -w net.ipv4.conf.all.rp_filter=2 net.ipv4.conf.%s.rp_filter=2`, and check again; or ", f.Uplink)
+		own = fmt.Sprintf("this node itself drops such packets: `sysctl -w net.ipv4.conf.all.rp_filter=2 net.ipv4.conf.%s.rp_filter=2`, and check again; or ", shell.Word(f.Uplink))
 	}
 	return own + "let the network between these nodes pass such packets (source guards of switches and clouds, rp_filter of routers, stateful firewalls), " +
 		"or use the tunnel for replies: `orch cluster update --return tunnel`, x-orch: {return: tunnel}"

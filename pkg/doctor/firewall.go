@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -64,7 +65,7 @@ func intended(b api.Blocked) bool {
 
 // adminsRule reports a rule of DOCKER-USER that keeps tasks from the internet. The advice leaves the earlier rules in force.
 func adminsRule(b api.Blocked) Finding {
-	insert := fmt.Sprintf("iptables -I %s %d -i orc+ -j", b.Chain, b.Number)
+	insert := fmt.Sprintf("iptables -I %s %d -i orc+ -j", shell.Word(b.Chain), b.Number)
 	f := bad(Fail, insert+" RETURN # or DROP in place of RETURN, if that is intended. Add the rule to the file that has the others",
 		"a rule of yours drops packets that tasks send to the outside: %s", where(b.FirewallRule))
 	f.See = seeOutbound
@@ -91,10 +92,10 @@ func openPorts(r api.FirewallRule, blocked []api.Blocked) string {
 	if r.Firewall == api.Firewalld {
 		command := "firewall-cmd --permanent"
 		if zone, found := strings.CutPrefix(r.Chain, "filter_IN_"); found {
-			command += " --zone=" + zone
+			command += " --zone=" + shell.Word(zone)
 		}
 		for _, port := range numbers(blocked) {
-			command += " --add-port=" + port
+			command += " --add-port=" + shell.Word(port)
 		}
 		return command + reload
 	}
@@ -111,11 +112,11 @@ func openPorts(r api.FirewallRule, blocked []api.Blocked) string {
 		}
 		switch r.Firewall {
 		case api.UFW:
-			commands = append(commands, fmt.Sprintf("ufw allow %s/%s", strings.Join(list, ","), protocol))
+			commands = append(commands, fmt.Sprintf("ufw allow %s/%s", shell.Word(strings.Join(list, ",")), shell.Word(protocol)))
 		case api.NFTables:
-			commands = append(commands, fmt.Sprintf("nft insert rule %s %s %s %s dport '{ %s }' accept", r.Family, r.Table, r.Chain, protocol, strings.Join(list, ", ")))
+			commands = append(commands, fmt.Sprintf("nft insert rule %s %s %s %s dport '{ %s }' accept", shell.Word(r.Family), shell.Word(r.Table), shell.Word(r.Chain), shell.Word(protocol), strings.Join(list, ", ")))
 		default:
-			commands = append(commands, fmt.Sprintf("%s -t %s -I %s -p %s -m multiport --dports %s -j ACCEPT", r.Firewall, r.Table, r.Chain, protocol, strings.Join(list, ",")))
+			commands = append(commands, fmt.Sprintf("%s -t %s -I %s -p %s -m multiport --dports %s -j ACCEPT", r.Firewall, shell.Word(r.Table), shell.Word(r.Chain), protocol, strings.Join(list, ",")))
 		}
 	}
 	return strings.Join(commands, " && ") + keep(r)
@@ -128,14 +129,14 @@ func openForward(b api.Blocked) string {
 	r, pool := b.FirewallRule, strings.Join(b.From, ",")
 	switch r.Firewall {
 	case api.UFW:
-		return "ufw route allow in on orc+ from " + pool
+		return "ufw route allow in on orc+ from " + shell.Word(pool)
 	case api.Firewalld:
 		return "firewall-cmd --permanent --zone=trusted --add-interface=orc+" + reload
 	case api.NFTables:
-		rule := fmt.Sprintf("nft insert rule %s %s %s", r.Family, r.Table, r.Chain)
+		rule := fmt.Sprintf("nft insert rule %s %s %s", shell.Word(r.Family), shell.Word(r.Table), shell.Word(r.Chain))
 		return fmt.Sprintf(`%s iifname '"orc*"' ip saddr %s accept && %s oifname '"orc*"' ip daddr %s accept%s`, rule, pool, rule, pool, keep(r))
 	}
-	rule := fmt.Sprintf("%s -t %s -I %s", r.Firewall, r.Table, r.Chain)
+	rule := fmt.Sprintf("%s -t %s -I %s", r.Firewall, shell.Word(r.Table), shell.Word(r.Chain))
 	return fmt.Sprintf("%s -i orc+ -s %s -j ACCEPT && %s -o orc+ -d %s -j ACCEPT%s", rule, pool, rule, pool, keep(r))
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -35,7 +36,7 @@ func uplink(f *node) []Finding {
 	if hasAttached(f, f.DefaultDevice, "uplink_tc") {
 		return []Finding{ok("%s has the node's address; %s has the default route, and accepts clients, too", f.Uplink, f.DefaultDevice)}
 	}
-	return []Finding{bad(Warn, fmt.Sprintf("nothing, if all clients arrive on %s; otherwise check that %s has an address, %s", f.Uplink, f.DefaultDevice, withFlag("--entrances "+f.DefaultDevice)),
+	return []Finding{bad(Warn, fmt.Sprintf("nothing, if all clients arrive on %s; otherwise check that %s has an address, %s", f.Uplink, f.DefaultDevice, withFlag("--entrances "+shell.Word(f.DefaultDevice))),
 		"the default route uses %s, where published ports do not answer", f.DefaultDevice)}
 }
 
@@ -68,7 +69,7 @@ func clock(f *node) []Finding {
 
 func engine(f *node) []Finding {
 	if f.EngineHangs {
-		return []Finding{bad(Fail, fmt.Sprintf("`systemctl restart docker` on %s, which stops its containers; to move them first, `orch node drain %[1]s`, and later `orch node activate %[1]s`", f.name),
+		return []Finding{bad(Fail, fmt.Sprintf("`systemctl restart docker` on %s, which stops its containers; to move them first, `orch node drain %[1]s`, and later `orch node activate %[1]s`", shell.Word(f.name)),
 			"the Docker Engine hangs, so no task can start or stop here: %s", f.EngineError)}
 	}
 	if f.EngineError != "" {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 )
@@ -31,7 +32,7 @@ func kernel(f *node) []Finding {
 }
 
 func newerKernel(f *node) string {
-	return "install a newer kernel (Linux 5.10 or later), `orch node drain " + f.name + "`, and `reboot`"
+	return "install a newer kernel (Linux 5.10 or later), `orch node drain " + shell.Word(f.name) + "`, and `reboot`"
 }
 
 func bpffs(f *node) []Finding {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -20,7 +21,7 @@ func limits(f *node) []Finding {
 	if len(f.Unlimited) == 0 {
 		return []Finding{ok("%s; no task here has one", lack)}
 	}
-	do := howToEnforce(f.Info.Unenforced) + ", and `orch cluster reboot " + f.name + "`; or keep those services off this node by a constraint"
+	do := howToEnforce(f.Info.Unenforced) + ", and `orch cluster reboot " + shell.Word(f.name) + "`; or keep those services off this node by a constraint"
 	return []Finding{bad(Warn, do, "%s; tasks that run without theirs: %s", lack, enumerate(f.Unlimited))}
 }
 

@@ -1,5 +1,9 @@
 package doctor
 
+import (
+	"github.com/orch-dev/orch/internal/shell"
+)
+
 // unmergedCost is measured in docs/maintainers/benchmarks.md.
 const unmergedCost = "a large transfer from another node costs about twice the CPU time, and may reach half the rate"
 
@@ -14,7 +18,7 @@ func merging(f *node) []Finding {
 			"the kernel does not merge packets inside VXLAN (%s): %s", why, unmergedCost))
 	}
 	for _, card := range f.Merging.Cards {
-		fix := "`ethtool -K " + card.Name + " gro on`"
+		fix := "`ethtool -K " + shell.Word(card.Name) + " gro on`"
 		if card.Driver == "veth" {
 			fix += ", and `ethtool -K DEVICE tso off` for the veth's other end, on the container's host"
 		}
@@ -24,7 +28,7 @@ func merging(f *node) []Finding {
 		case !card.GRO:
 			out = append(out, bad(Warn, fix, "%s does not merge packets, because its receive offload (GRO) is off: %s", card.Name, unmergedCost))
 		case card.MergesDatagrams: // the programs cannot fragment them
-			out = append(out, bad(Warn, "if clients send such datagrams: `ethtool -K "+card.Name+" rx-udp-gro-forwarding off rx-gro-list off`",
+			out = append(out, bad(Warn, "if clients send such datagrams: `ethtool -K "+shell.Word(card.Name)+" rx-udp-gro-forwarding off rx-gro-list off`",
 				"%s merges UDP datagrams: bursts of datagrams above the tasks' MTU do not reach the tasks of other nodes", card.Name))
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 )
@@ -21,7 +22,7 @@ func mtu(f *node) []Finding {
 		case p.Overlay.Largest == p.Overlay.Tried:
 			good = append(good, p.Hostname)
 		default:
-			do := fmt.Sprintf("`ip link set %s mtu %d`, and the same on every node (the smallest size that is reported); or fix the network between these two nodes", f.Uplink, p.Overlay.Largest)
+			do := fmt.Sprintf("`ip link set %s mtu %d`, and the same on every node (the smallest size that is reported); or fix the network between these two nodes", shell.Word(f.Uplink), p.Overlay.Largest)
 			out = append(out, bad(Fail, do, "%s has an MTU of %d, but only packets of up to %d bytes reach %s: larger ones are lost",
 				f.Uplink, p.Overlay.Tried, p.Overlay.Largest, p.Hostname))
 		}
@@ -74,5 +75,5 @@ func restartFor(links []api.TaskLink) string {
 	for _, l := range links {
 		names = append(names, cmp.Or(l.Task, "TASK"))
 	}
-	return fmt.Sprintf("`orch restart %s`: a task gets its MTU when it starts", strings.Join(slices.Compact(names), " "))
+	return fmt.Sprintf("`orch restart %s`: a task gets its MTU when it starts", shell.Words(slices.Compact(names)))
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -19,7 +20,7 @@ func NewPool(f *api.PoolFacts) []Finding {
 	if f == nil {
 		return nil
 	}
-	return poolFindings(f, fmt.Sprintf("start again with another pool, `orch leave --force` and then `orch init --pool %s`", cmp.Or(f.Free, "CIDR")))
+	return poolFindings(f, fmt.Sprintf("start again with another pool, `orch leave --force` and then `orch init --pool %s`", shell.Word(cmp.Or(f.Free, "CIDR"))))
 }
 
 func poolFindings(f *api.PoolFacts, wayOut string) (findings []Finding) {
@@ -33,7 +34,7 @@ func poolFindings(f *api.PoolFacts, wayOut string) (findings []Finding) {
 			continue
 		}
 		findings = append(findings, bad(Warn,
-			fmt.Sprintf("`orch restart %s` gives its tasks new addresses; a virtual IP, or the address of a task with a volume or a hostname, changes with `orch service rm %[1]s` and a new deploy", c.Service),
+			fmt.Sprintf("`orch restart %s` gives its tasks new addresses; a virtual IP, or the address of a task with a volume or a hostname, changes with `orch service rm %[1]s` and a new deploy", shell.Word(c.Service)),
 			"%s has the same address as the service %s: all nodes drop that machine's packets", c.By, c.Service))
 	}
 	if len(unused) > 0 {
@@ -41,7 +42,7 @@ func poolFindings(f *api.PoolFacts, wayOut string) (findings []Finding) {
 			"the tasks' address pool %s overlaps with %s: tasks cannot call such a machine, and the nodes drop its packets if a task gets its address", f.Pool, enumerate(unused)))
 	}
 	if f.Zone != "" {
-		fix := fmt.Sprintf("firewall-cmd --permanent --zone=%s --remove-source=%s && firewall-cmd --permanent --zone=%[1]s --add-interface=orc+%[3]s", f.Zone, f.Pool, reload)
+		fix := fmt.Sprintf("firewall-cmd --permanent --zone=%s --remove-source=%s && firewall-cmd --permanent --zone=%[1]s --add-interface=orc+%[3]s", shell.Word(f.Zone), shell.Word(f.Pool.String()), reload)
 		if f.Zone == "docker" { // the node's own entry
 			fix = "narrow the source of another zone that contains the pool (`firewall-cmd --get-active-zones`); orch then removes this entry"
 		}

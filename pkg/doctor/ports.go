@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -99,12 +100,12 @@ func isLeaderless(answers *api.Answers[api.NodeFacts]) bool {
 // adviceOnUnreachable never calls a node lost that the cluster still hears: only one link is broken then.
 func (f *node) adviceOnUnreachable(p api.PeerFacts) string {
 	if f.alive[p.Node] {
-		return fmt.Sprintf("%s runs, and other nodes reach it: repair the network between %s and %[1]s (`ping %[3]s`)", p.Hostname, f.name, p.Addr)
+		return fmt.Sprintf("%s runs, and other nodes reach it: repair the network between %s and %[1]s (`ping %[3]s`)", p.Hostname, f.name, shell.Word(p.Addr.String()))
 	}
 	if f.oneWay[p.Node] {
 		return adviceOnOneWay(p.Hostname, p.Addr)
 	}
-	repair := fmt.Sprintf("start the machine, or repair the network to it (`ping %s`)", p.Addr)
+	repair := fmt.Sprintf("start the machine, or repair the network to it (`ping %s`)", shell.Word(p.Addr.String()))
 	if f.leaderless { // no node can be removed
 		return repair + "; if it is lost for good, restore the quorum first"
 	}
@@ -112,7 +113,7 @@ func (f *node) adviceOnUnreachable(p api.PeerFacts) string {
 	if f.namesakes[p.Node] {
 		ref = string(p.Node)
 	}
-	return repair + "; if it is lost for good, `orch node rm " + ref + "`"
+	return repair + "; if it is lost for good, `orch node rm " + shell.Word(ref) + "`"
 }
 
 // unreachable reports whether a node answers on no port. That is one fault, not one for each
@@ -165,6 +166,6 @@ func reservedPorts(f *node) []Finding {
 		return []Finding{ok("the kernel assigns no published port to outgoing connections (%d to %d)", f.Ephemeral[0], f.Ephemeral[1])}
 	}
 	list := strings.Join(clash, ",")
-	return []Finding{bad(Warn, "`sysctl -w net.ipv4.ip_local_reserved_ports="+list+"`, together with the ports that are already there; the daemon's log says why it did not do this",
+	return []Finding{bad(Warn, "`sysctl -w net.ipv4.ip_local_reserved_ports="+shell.Word(list)+"`, together with the ports that are already there; the daemon's log says why it did not do this",
 		"the kernel may use %s for the node's own outgoing connections, which the data plane then confuses with clients'", list)}
 }

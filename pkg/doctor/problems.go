@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 )
@@ -52,7 +53,7 @@ func FindingOf(p overview.Problem) Finding {
 	if p.Kind == api.KindNode {
 		f.Node, f.Found = p.Name, p.State+": "+p.Why
 	}
-	do := fmt.Sprintf("`orch why %s` explains it", p.Name)
+	do := fmt.Sprintf("`orch why %s` explains it", shell.Word(p.Name))
 	switch p.Cause {
 	case overview.CauseQuorum:
 		do, f.See = "restore the quorum; the leader then starts the missing tasks", seeNoLeader

@@ -2,8 +2,8 @@ package doctor
 
 import (
 	"fmt"
-	"strings"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -43,7 +43,7 @@ func ipv6(f *node) []Finding {
 		why = fmt.Sprintf("the MTU of %s is below %d", f.Uplink, minMTU6)
 		first = fmt.Sprintf("raise the MTU of the network between the nodes to %d or more; then ", minMTU6)
 	}
-	do := fmt.Sprintf("%s`orch restart %s`. Or close their ports to IPv6 with `x-orch: {allow: [0.0.0.0/0]}`", first, strings.Join(f.IPv6.Lacking, " "))
+	do := fmt.Sprintf("%s`orch restart %s`. Or close their ports to IPv6 with `x-orch: {allow: [0.0.0.0/0]}`", first, shell.Words(f.IPv6.Lacking))
 	return []Finding{bad(Warn, do, "IPv6 clients of %s time out when they are sent to %s: these tasks have no IPv6 address, because %s",
 		enumerate(f.ipv6Nodes), enumerate(f.IPv6.Lacking), why)}
 }

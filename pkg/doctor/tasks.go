@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 )
@@ -51,7 +52,7 @@ func tasks(f *node) []Finding {
 			refuses.See = seeNoAnswer
 			out = append(out, refuses)
 		}
-		do := fmt.Sprintf("`orch restart %s` replaces the task; `orch service logs %[1]s` may show why it hangs or is overloaded", t.Name)
+		do := fmt.Sprintf("`orch restart %s` replaces the task; `orch service logs %[1]s` may show why it hangs or is overloaded", shell.Word(t.Name))
 		for _, p := range t.Ports {
 			switch gone := p.Abandoned; {
 			case p.Unread.Count > 0:

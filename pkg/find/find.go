@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -170,11 +171,11 @@ func one[T any](kind, ref string, objects iter.Seq[*T], key func(*T) (name, id s
 	case len(named) == 1:
 		return named[0], nil
 	case len(named) > 1:
-		return nil, api.Errorf(api.CodeInvalid, "%d %ss are called %q: give the ID of one (see `orch %s ls`)", len(named), kind, ref, kind)
+		return nil, api.Errorf(api.CodeInvalid, "%d %ss are called %q: give the ID of one (see `orch %s ls`)", len(named), kind, ref, shell.Word(kind))
 	case len(found) == 1:
 		return found[0], nil
 	case len(found) == 0:
-		return nil, api.Errorf(api.CodeNotFound, "no %s is called %q (see `orch %s ls`)", kind, ref, kind)
+		return nil, api.Errorf(api.CodeNotFound, "no %s is called %q (see `orch %s ls`)", kind, ref, shell.Word(kind))
 	}
 	return nil, api.Errorf(api.CodeInvalid, "%d %ss have an ID that starts with %q: give more of the ID", len(found), kind, ref)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
 )
@@ -86,7 +87,7 @@ func (h *Home) WayOut() string {
 			" is available, and `orch volume forget` gives them up" + h.volumesToo()
 	}
 	if spec.Replicas > 1 && h.state.isOfOneReplica(h) { // a constraint would move all replicas
-		return fmt.Sprintf("`orch volume forget %s` starts this replica on another node, without its files", inSlot(spec.Name, max(h.Slot, 1), h.Path))
+		return fmt.Sprintf("`orch volume forget %s` starts this replica on another node, without its files", shell.Word(inSlot(spec.Name, max(h.Slot, 1), h.Path)))
 	}
 	advice := h.howToMove()
 	if n := h.state.snap.Nodes[h.Node]; n != nil && n.State == api.NodeReady && h.service.Stack != "" {
@@ -125,9 +126,9 @@ func (h *Home) howToMove() string {
 	}
 	command := []string{"orch service update"}
 	for _, c := range spec.Placement.Constraints {
-		command = append(command, "--constraint-rm "+c.String())
+		command = append(command, "--constraint-rm "+shell.Word(c.String()))
 	}
-	command = append(command, "--constraint-add "+constraint, spec.Name)
+	command = append(command, "--constraint-add "+shell.Word(constraint), spec.Name)
 	advice := fmt.Sprintf("`%s` starts it on whatever %s has in %s, so copy the files there first", strings.Join(command, " "), node, where)
 	if h.service.Stack != "" {
 		advice += ". Put that constraint into the compose file too"

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/atomicfile"
 	"github.com/orch-dev/orch/pkg/wait"
@@ -88,7 +89,7 @@ func downCommand(name string) string {
 	if name == defaultName {
 		return "`orch lab down`"
 	}
-	return "`orch lab down --name " + name + "`"
+	return "`orch lab down --name " + shell.Word(name) + "`"
 }
 
 // Up creates a lab and returns when all its nodes are ready. It first removes the remains of an

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -81,7 +82,7 @@ func CheckLists(snap *api.Snapshot, changes []api.Change) error {
 			if c.Service != nil {
 				user = "service " + c.Service.Spec.Name
 			}
-			return api.Errorf(api.CodeNotFound, "%s needs the list %s, which does not exist: an admin creates it with `orch net list set %[2]s FILE`", user, name)
+			return api.Errorf(api.CodeNotFound, "%s needs the list %s, which does not exist: an admin creates it with `orch net list set %[2]s FILE`", user, shell.Word(name))
 		}
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/node/expiry"
 	"github.com/orch-dev/orch/pkg/node/recovery"
@@ -115,5 +116,5 @@ func whyRefused(hostname string, ends, now time.Time, removed bool, external *ap
 			"`journalctl -u orch -g certificate` has its response", expired, external.URL)
 	}
 	return fmt.Sprintf("%s, and start the managers. Their leader replaces a member's certificate within a minute. "+
-		"If there is a leader and it does not, run `orch node rm --await-volumes %s` on a manager that still lists this node, then `orch leave --force` here, and join this node again", expired, hostname)
+		"If there is a leader and it does not, run `orch node rm --await-volumes %s` on a manager that still lists this node, then `orch leave --force` here, and join this node again", expired, shell.Word(hostname))
 }

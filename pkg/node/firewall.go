@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/doctor"
 	"github.com/orch-dev/orch/pkg/firewall"
@@ -131,7 +132,7 @@ func reach(ctx context.Context, addr string) ([]netip.Addr, error) {
 	}
 	_, port, _ := net.SplitHostPort(addr)
 	return nil, api.Errorf(api.CodeUnavailable, "no answer on port %s/tcp (%v): a firewall seems to block it. On that machine, `orch doctor` names the rule. "+
-		"To open the port there, run `ufw allow %[1]s/tcp`, or `firewall-cmd --permanent --add-port=%[1]s/tcp && firewall-cmd --reload`. In a cloud, also check its firewall rules", port, errors.Unwrap(err))
+		"To open the port there, run `ufw allow %[1]s/tcp`, or `firewall-cmd --permanent --add-port=%[1]s/tcp && firewall-cmd --reload`. In a cloud, also check its firewall rules", shell.Word(port), errors.Unwrap(err))
 }
 
 // explainBlocked adds to a join's error what this node's firewall drops.

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/node/identity"
 )
@@ -55,7 +56,7 @@ func (p neededPort) try() error {
 	}
 	_, port, _ := net.SplitHostPort(p.addr) // listen has parsed the address
 	return fmt.Errorf("another program uses port %s/%s, which this node needs for %s: find it with `ss -lnp --%[2]s sport = :%[1]s` and stop it, "+
-		"or put another %[4]s into ORCH_OPTS in /etc/default/orch and restart orch", port, p.protocol, p.purpose, p.flag)
+		"or put another %[4]s into ORCH_OPTS in /etc/default/orch and restart orch", shell.Word(port), shell.Word(p.protocol), p.purpose, p.flag)
 }
 
 func (p neededPort) listen() (io.Closer, error) {

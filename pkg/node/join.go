@@ -56,7 +56,7 @@ func (n *node) Init(ctx context.Context, req *api.InitRequest) (*api.InitRespons
 		WorkerToken: api.NewID(rand.Reader), ManagerToken: api.NewID(rand.Reader), Return: req.Return,
 		VXLANPort: ownPort(chooseVXLANPort(req.VXLANPort, swarm)), VolumesRecorded: true, FounderFormat: api.FounderFormatFor06,
 	}
-	if err := cmp.Or(cluster.ValidateSettings(), checkBeside(swarm, cluster)); err != nil {
+	if err := cmp.Or(api.ValidateHostname(n.Hostname), cluster.ValidateSettings(), checkBeside(swarm, cluster)); err != nil {
 		return nil, err
 	}
 	var unlock string

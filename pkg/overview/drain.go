@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -63,9 +64,9 @@ func (d Drain) Failure(waited time.Duration) error {
 	for _, m := range d.Moves {
 		switch {
 		case m.Failed:
-			return fmt.Errorf("%v (see `orch why %s`)", m, m.Task)
+			return fmt.Errorf("%v (see `orch why %s`)", m, shell.Word(m.Task))
 		case waited > m.Patience:
-			return fmt.Errorf("%v, after %v (see `orch why %s`)", m, m.Patience, m.Task)
+			return fmt.Errorf("%v, after %v (see `orch why %s`)", m, m.Patience, shell.Word(m.Task))
 		}
 	}
 	return nil

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/orch-dev/orch/internal/label"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -150,7 +151,7 @@ func nodeProblem(n *api.NodeEntry, usage *api.ClusterUsage) (_ Problem, broken b
 		return Problem{
 			Kind: api.KindNode, Name: n.Hostname, State: "down", Cause: CauseNode, Code: api.ProblemNodeDown,
 			Why: "it has missed the replacement of the cluster's CA, so the other nodes refuse its certificate",
-			Do:  "run `orch node rm --await-volumes " + n.Hostname + "` here and `orch leave --force --await-volumes` there, and join it again",
+			Do:  "run `orch node rm --await-volumes " + shell.Word(n.Hostname) + "` here and `orch leave --force --await-volumes` there, and join it again",
 		}, true
 	case n.State != api.NodeReady && n.Info.OrchVersion != "" && n.Info.Speaks() < api.OldestProtocol:
 		return Problem{

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -155,7 +156,7 @@ func wantedTasks(status *api.ServiceStatus, exited int) int {
 
 // Investigate is the advice for a service whose verdict has none of its own.
 func Investigate(service string) string {
-	return fmt.Sprintf("`orch why %[1]s` explains it; `orch service logs %[1]s` has the output of its tasks", service)
+	return fmt.Sprintf("`orch why %[1]s` explains it; `orch service logs %[1]s` has the output of its tasks", shell.Word(service))
 }
 
 // adviceFor returns the advice for a problem of a service's tasks; "" if there is only Investigate.
@@ -163,11 +164,11 @@ func adviceFor(s *api.ServiceEntry, code api.ProblemCode) string {
 	name := s.Spec.Name
 	switch {
 	case code == api.ProblemServerExited:
-		return fmt.Sprintf("`orch restart %[1]s` starts it again; `orch service logs %[1]s` may say why it has exited", name)
+		return fmt.Sprintf("`orch restart %[1]s` starts it again; `orch service logs %[1]s` may say why it has exited", shell.Word(name))
 	case code == api.ProblemUpdatePaused:
-		return fmt.Sprintf("`orch why %s` explains it; %s", name, Unpause(s))
+		return fmt.Sprintf("`orch why %s` explains it; %s", shell.Word(name), Unpause(s))
 	case code == api.ProblemTasksFailing && s.Status.GaveUp && s.Spec.Job == nil:
-		return fmt.Sprintf("%s; `orch restart %s` tries again", Investigate(name), name)
+		return fmt.Sprintf("%s; `orch restart %s` tries again", Investigate(name), shell.Word(name))
 	}
 	return ""
 }
@@ -177,11 +178,11 @@ func Unpause(s *api.ServiceEntry) string {
 	name := s.Spec.Name
 	switch {
 	case s.Update.IsRollback():
-		return fmt.Sprintf("`orch service resume %s` continues the rollback", name)
+		return fmt.Sprintf("`orch service resume %s` continues the rollback", shell.Word(name))
 	case s.Before() == nil:
-		return fmt.Sprintf("`orch service resume %s` continues the update", name)
+		return fmt.Sprintf("`orch service resume %s` continues the update", shell.Word(name))
 	}
-	return fmt.Sprintf("`orch service rollback %[1]s` reverts the update; `orch service resume %[1]s` continues it", name)
+	return fmt.Sprintf("`orch service rollback %[1]s` reverts the update; `orch service resume %[1]s` continues it", shell.Word(name))
 }
 
 // foundIn returns the first problem that a feature has found in a service; nil if there is none.

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
 )
@@ -210,7 +211,7 @@ func (v *View) dependencyWarnings(j *judge) (warnings []string) {
 		if len(down) == 0 || slices.ContainsFunc(down, isChanged) {
 			continue
 		}
-		advice := "`orch service update --no-deps " + name + "` goes on without it"
+		advice := "`orch service update --no-deps " + shell.Word(name) + "` goes on without it"
 		if isBehindMigration {
 			advice = "its migration or pre_start step must run first, and --no-deps does not pass that"
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/volume"
@@ -189,6 +190,6 @@ func Problems(snap *api.Snapshot, now time.Time) []api.Problem {
 	return []api.Problem{{
 		Kind: api.KindNode, Name: name, Code: api.ProblemRebootUnfinished,
 		Why: fmt.Sprintf("a reboot of the cluster by %s has ended in this node's turn", r.By),
-		Do:  fmt.Sprintf("repeat that command, or end the turn with `orch node activate %s`", name),
+		Do:  fmt.Sprintf("repeat that command, or end the turn with `orch node activate %s`", shell.Word(name)),
 	}}
 }

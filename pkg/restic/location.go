@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -179,7 +180,7 @@ func validateSFTP(l api.StoreLocation) error {
 	case !strings.Contains(l.SSHKey, "PRIVATE KEY-----"):
 		return errors.New("--ssh-key has no private key; give the file without .pub")
 	case strings.TrimSpace(l.KnownHosts) == "":
-		return fmt.Errorf("an SFTP store needs the server's public key; save the output of `ssh-keyscan -p %s %s` and give --known-hosts FILE", login.port, login.host)
+		return fmt.Errorf("an SFTP store needs the server's public key; save the output of `ssh-keyscan -p %s %s` and give --known-hosts FILE", shell.Word(login.port), shell.Operand(login.host))
 	}
 	return nil
 }

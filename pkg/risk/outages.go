@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/find"
@@ -160,7 +160,7 @@ func (l *loss) quorumFix() string {
 	case lacking <= 0:
 		return "wait for " + overview.Enumerate(missing, "and")
 	case lacking <= len(workers):
-		return "`orch node promote " + strings.Join(workers[:lacking], " ") + "`"
+		return "`orch node promote " + shell.Words(workers[:lacking]) + "`"
 	}
 	return "three managers: `orch node add USER@HOST`"
 }

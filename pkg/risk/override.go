@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/database"
 	"github.com/orch-dev/orch/pkg/find"
@@ -95,7 +96,7 @@ func Override(in Input, stack string, converted Conversion, offers map[string]Mi
 		"# Protects the stack " + stack + " against the loss of a machine. Save it as safe.yaml,",
 		"# commit it, and deploy it after all your other files:",
 		"#",
-		"#   orch deploy -c YOUR_FILE -c safe.yaml " + stack,
+		"#   orch deploy -c YOUR_FILE -c safe.yaml " + shell.Word(stack),
 		"",
 	}
 	for _, why := range converted.left {

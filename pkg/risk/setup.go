@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/network"
 	"github.com/orch-dev/orch/pkg/overview"
@@ -75,7 +76,7 @@ func missingBackups(in Input) (risks []api.Risk) {
 			case slices.Contains(in.FailingBackups, m.Volume):
 				r.Fix = "its backup fails: see `orch doctor`"
 			case v.Policy != nil:
-				r.Fix, r.Passing = "wait for the first one, or `orch volume backup "+m.Volume+"`", true
+				r.Fix, r.Passing = "wait for the first one, or `orch volume backup "+shell.Word(m.Volume)+"`", true
 			}
 			risks = append(risks, *r)
 		}

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/volume"
 )
@@ -105,7 +106,7 @@ func (p *planner) apartFromData(t, owner *api.Task) string {
 	n := p.snap.Nodes[owner.NodeID]
 	for _, h := range p.sitesOfPaths(t) {
 		if !slices.Contains(h.nodes, p.position[n.ID]) {
-			return fmt.Sprintf("%s is on %s, but the task shares the network of %s on %s: `orch restart %[3]s` moves both there", h.data(), h.names(p), owner.Name(), n.Hostname)
+			return fmt.Sprintf("%s is on %s, but the task shares the network of %s on %s: `orch restart %[3]s` moves both there", h.data(), h.names(p), shell.Word(owner.Name()), n.Hostname)
 		}
 	}
 	for i := range t.Spec.Mounts {
@@ -116,7 +117,7 @@ func (p *planner) apartFromData(t, owner *api.Task) string {
 		}
 		if other := p.volumeRecords().Elsewhere(name, t.Slot, n.ID); other != "" {
 			return fmt.Sprintf("the volume %s is on %s, but the task shares the network of %s on %s: `orch restart %[3]s` moves both to the volume",
-				name, other, owner.Name(), n.Hostname)
+				name, other, shell.Word(owner.Name()), n.Hostname)
 		}
 	}
 	return ""

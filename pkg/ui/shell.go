@@ -19,9 +19,9 @@ var (
 	shellScript string
 )
 
-// shell returns the HTML document that is served at every address, and its Content-Security-Policy.
+// shellDocument returns the HTML document that is served at every address, and its Content-Security-Policy.
 // The policy allows only the document's own style and script.
-var shell = sync.OnceValues(func() (document, policy string) {
+var shellDocument = sync.OnceValues(func() (document, policy string) {
 	digest := func(text string) string {
 		sum := sha256.Sum256([]byte(text))
 		return "'sha256-" + base64.StdEncoding.EncodeToString(sum[:]) + "'"
@@ -33,7 +33,7 @@ var shell = sync.OnceValues(func() (document, policy string) {
 
 // serveShell needs no session: the document says nothing about the cluster.
 func serveShell(w http.ResponseWriter, _ *http.Request) {
-	document, policy := shell()
+	document, policy := shellDocument()
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.Header().Set("Content-Security-Policy", policy)
 	_, _ = io.WriteString(w, document) // the browser has left

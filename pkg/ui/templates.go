@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/plain"
@@ -24,7 +25,7 @@ var templates = sync.OnceValue(func() *template.Template {
 		"bytes": overview.Bytes, "counted": overview.Counted, "failed": overview.Failed, "ports": overview.Ports,
 		"cores": cores, "percent": percent, "rate": rate, "millis": millis, "share": overview.Percent,
 		"authority": overview.AuthorityName, "change": overview.FieldChange, "period": api.FormatPeriod,
-		"firstLine": overview.FirstLine, "link": link, "phrases": phrases, "stamp": func(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) },
+		"word": shell.Word[string], "firstLine": overview.FirstLine, "link": link, "phrases": phrases, "stamp": func(t time.Time) string { return t.UTC().Format(time.RFC3339Nano) },
 	}).ParseFS(viewFiles, "views/*.html"))
 })
 

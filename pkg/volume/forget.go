@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -20,7 +21,7 @@ func PlanForget(snap *api.Snapshot, volume string) ([]api.Change, *api.ForgetVol
 	if m := r.mirrors[volume]; m != nil && InDoubt(snap, m) {
 		return r.forgetInDoubt(m)
 	} else if HasSpare(snap, m) {
-		return nil, nil, api.Errorf(api.CodeConflict, "volume %s has a current copy on %s: `orch volume move %[1]s --node %[2]s` goes on there", volume, m.Second.Hostname)
+		return nil, nil, api.Errorf(api.CodeConflict, "volume %s has a current copy on %s: `orch volume move %[1]s --node %[2]s` goes on there", shell.Word(volume), shell.Word(m.Second.Hostname))
 	}
 	v := r.edit(volume)
 	if vanished := r.vanishedOn(v); len(vanished) > 0 {

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -145,7 +146,7 @@ func PlanEnding(snap *api.Snapshot, name string, ending api.MirrorOrder) ([]api.
 	r := Read(snap)
 	m := r.mirrors[name]
 	if t := r.Transfer(name); t != nil && m != nil {
-		return nil, api.Errorf(api.CodeConflict, "the %s has not ended: wait for it, or end it with `orch volume cancel %s`", Describe(t), name)
+		return nil, api.Errorf(api.CodeConflict, "the %s has not ended: wait for it, or end it with `orch volume cancel %s`", Describe(t), shell.Word(name))
 	}
 	if err := r.CheckPhase(name, EndMirror); err != nil {
 		return nil, err

@@ -3,6 +3,7 @@ package volume
 import (
 	"fmt"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -60,16 +61,16 @@ func adviceInDoubt(m *api.Mirror, left api.MirrorSide) string {
 	switch {
 	case left.Node == "":
 		return fmt.Sprintf("volume %s loses all copies of its mirror. With either flag, its tasks wait until such a machine joins again. "+
-			"`orch volume restore %[1]s` goes on from a backup, and `orch volume forget %[1]s` starts empty", m.Volume)
+			"`orch volume restore %[1]s` goes on from a backup, and `orch volume forget %[1]s` starts empty", shell.Word(m.Volume))
 	case left == m.Second && !m.Current:
 		return adviceOnStaleCopy(m, left)
 	}
 	return fmt.Sprintf("volume %s has a copy on %s, which was current as far as this manager knows. "+
-		"Its tasks wait: when `orch doctor` names that copy, go on with it by `orch volume forget %[1]s`", m.Volume, left.Hostname)
+		"Its tasks wait: when `orch doctor` names that copy, go on with it by `orch volume forget %[1]s`", shell.Word(m.Volume), left.Hostname)
 }
 
 func adviceOnStaleCopy(m *api.Mirror, stale api.MirrorSide) string {
 	return fmt.Sprintf("volume %s has a stale copy on %s, which lacks later writes, and is unusable if it was catching up. "+
 		"If no backup is newer, run `orch volume forget %[1]s`: the tasks start empty, and `orch volume ls` lists that copy as %[3]s. "+
-		"Then go on with it by `orch volume use %[1]s --content %[3]s`, which fails until the node has copied the files there", m.Volume, stale.Hostname, m.Volume+retiredMark+"DATE")
+		"Then go on with it by `orch volume use %[1]s --content %[3]s`, which fails until the node has copied the files there", shell.Word(m.Volume), stale.Hostname, shell.Word(m.Volume)+retiredMark+"DATE")
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -137,7 +138,7 @@ func PlanHomes(snap *api.Snapshot, homes []api.VolumeHome) ([]api.Change, error)
 			return nil, api.Errorf(api.CodeInvalid, "volume %q of slot %d on node %s: give a volume, a slot from 1, and a node of the cluster", h.Volume, h.Slot, h.Node)
 		}
 		if r.mirrors[h.Volume] != nil {
-			return nil, api.Errorf(api.CodeConflict, "volume %s is mirrored: make it plain first, with `orch volume unmirror %[1]s`", h.Volume)
+			return nil, api.Errorf(api.CodeConflict, "volume %s is mirrored: make it plain first, with `orch volume unmirror %[1]s`", shell.Word(h.Volume))
 		}
 		v := r.edit(h.Volume)
 		r.abandon(v, func(c *Copy) bool { return c.Slot == h.Slot })

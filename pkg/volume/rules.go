@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -117,7 +118,7 @@ func checkBackups(was, is *Records, changes []api.Change) error {
 	all, err := Backups(was.snap)
 	for _, name := range api.SortedKeys(touched) {
 		if b := unprotected(was, is, all[name]); b != nil {
-			return api.Errorf(api.CodeConflict, "backup %.12s of volume %s would be deleted before its time: only `orch volume expire %s` does that", b.ID, name, name)
+			return api.Errorf(api.CodeConflict, "backup %.12s of volume %s would be deleted before its time: only `orch volume expire %s` does that", b.ID, name, shell.Word(name))
 		}
 	}
 	return err

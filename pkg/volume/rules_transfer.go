@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -28,7 +29,7 @@ func checkTransfers(was, is *Records) error {
 		known := was.obstacles(t)
 		for _, obstacle := range is.obstacles(t) {
 			if !slices.Contains(known, obstacle) {
-				return api.Errorf(api.CodeConflict, "the %s has not ended, and %s: wait for its end, or end it with `orch volume cancel %s`", Describe(t), obstacle, name)
+				return api.Errorf(api.CodeConflict, "the %s has not ended, and %s: wait for its end, or end it with `orch volume cancel %s`", Describe(t), obstacle, shell.Word(name))
 			}
 		}
 	}

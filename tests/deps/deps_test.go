@@ -30,7 +30,7 @@ type rule struct {
 	// pure packages use no clock, no randomness and no network. They open no files either,
 	// unless files is set.
 	pure, files bool
-	// alone packages do not even import pkg/wait.
+	// alone packages do not even import pkg/wait and internal/shell.
 	alone bool
 }
 
@@ -39,7 +39,8 @@ var goOnly = []string{"golang.org/x/sys", "golang.org/x/sync"}
 // rules has an entry for every package outside wires.
 var rules = map[string]rule{
 	"pkg/api": {pure: true, alone: true},
-	// These two need no mention in other rules.
+	// These three need no mention in other rules.
+	"internal/shell": {pure: true},
 	"pkg/wait":       {},
 	"pkg/atomicfile": {},
 	// Reads files for packages that get their names from users.
@@ -388,7 +389,7 @@ var impure = []string{"crypto/rand", "math/rand", "math/rand/v2", "net", "net/ht
 func (r rule) check(path string) string {
 	if name, ours := strings.CutPrefix(path, module); ours {
 		switch {
-		case slices.Contains(r.ours, name), name == "pkg/wait" && !r.alone, name == "pkg/atomicfile" && !r.pure:
+		case slices.Contains(r.ours, name), name == "pkg/wait" && !r.alone, name == "internal/shell" && !r.alone, name == "pkg/atomicfile" && !r.pure:
 			return ""
 		case len(r.ours) == 0:
 			return "it may import nothing of this module"

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -21,7 +22,7 @@ type Own struct {
 // ReadOwn reads the secret that a route names as its certificate. A nil file means that it does not exist.
 func ReadOwn(secret string, file *api.File) *Own {
 	if file == nil {
-		return &Own{secret: secret, problem: fmt.Sprintf("the secret %s does not exist: create it with `orch secret create %s FILE`", secret, secret)}
+		return &Own{secret: secret, problem: fmt.Sprintf("the secret %s does not exist: create it with `orch secret create %s FILE`", secret, shell.Word(secret))}
 	}
 	pair, err := tls.X509KeyPair(file.Data, file.Data)
 	if err != nil {

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -223,7 +224,7 @@ func blocked(snap *api.Snapshot, name Name, settings *api.HTTPSettings) string {
 	case account == nil:
 		return fmt.Sprintf("a certificate for %s needs access to the zone's DNS records: add the DNS provider with `orch cluster update --http-dns`, or give the route a certificate of your own", name.Host)
 	case snap.FileByName(api.ClassSecret, account.Secret) == nil:
-		return fmt.Sprintf("the secret %s with the credentials of the DNS provider %s does not exist: create it with `orch secret create %s FILE`", account.Secret, account.Provider, account.Secret)
+		return fmt.Sprintf("the secret %s with the credentials of the DNS provider %s does not exist: create it with `orch secret create %s FILE`", account.Secret, account.Provider, shell.Word(account.Secret))
 	}
 	return ""
 }

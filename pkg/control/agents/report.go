@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/consensus/store"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/find"
@@ -133,7 +134,7 @@ func CheckMove(snap *api.Snapshot, req *api.Report) error {
 	for _, other := range snap.Nodes {
 		if other.ID != node.ID && other.SharesAddr(&next) {
 			return api.Errorf(api.CodeConflict, "node %s reports the address %s, which is the address of node %s: if that node is gone, remove it (`orch node rm %s`)",
-				node.Hostname, next.Addr, other.Hostname, find.NodeRef(snap, other))
+				node.Hostname, next.Addr, other.Hostname, shell.Word(find.NodeRef(snap, other)))
 		}
 	}
 	return nil

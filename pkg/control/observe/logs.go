@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/internal/logfilter"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/door/accesslog"
 	"github.com/orch-dev/orch/pkg/find"
@@ -166,7 +167,7 @@ func unknownName(snap *api.Snapshot, kept *keptLogs, stack string, services []st
 	}
 	for _, name := range services {
 		if svc := snap.ServiceByName(name); (svc == nil || svc.Stack != stack) && !kept.knows(name) {
-			return api.Errorf(api.CodeNotFound, "no service is called %q (see `orch stack services %s`)", name, stack)
+			return api.Errorf(api.CodeNotFound, "no service is called %q (see `orch stack services %s`)", name, shell.Word(stack))
 		}
 	}
 	return nil

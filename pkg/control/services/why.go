@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/home"
@@ -76,7 +77,7 @@ func whyTask(snap *api.Snapshot, t *api.Task, now time.Time) *api.Why {
 	if node := servesUnseen(snap, t); node != nil {
 		why.Reasons = append(why.Reasons, fmt.Sprintf("the previous task may still serve on %s, where only the daemon is away: run `systemctl restart orch` there, and that task goes on", node.Hostname))
 	} else if move := scheduler.Reunion(snap, t, now); move != nil {
-		why.Reasons = append(why.Reasons, fmt.Sprintf("its volumes are on different nodes: `orch volume move %s --from %s --node %s` brings them together", move.Volume, move.From, move.To))
+		why.Reasons = append(why.Reasons, fmt.Sprintf("its volumes are on different nodes: `orch volume move %s --from %s --node %s` brings them together", shell.Word(move.Volume), shell.Word(move.From), shell.Word(move.To)))
 	} else if place := scheduler.AwaitedPlace(snap, t, now); place != nil {
 		why.Reasons = append(why.Reasons, placeAdvice(snap, place))
 	} else if volume, where := scheduler.Awaits(snap, t, now); volume != "" {
@@ -124,7 +125,7 @@ func volumeAdvice(snap *api.Snapshot, t *api.Task, volume, where string, now tim
 		if n.State != api.NodeReady || !slices.Contains(strings.Split(where, ", "), n.Hostname) {
 			continue
 		}
-		move := fmt.Sprintf("move the data with `orch volume move %s --node NODE`", volume)
+		move := fmt.Sprintf("move the data with `orch volume move %s --node NODE`", shell.Word(volume))
 		switch {
 		case n.Availability != api.AvailabilityActive:
 			return fmt.Sprintf("run `orch node activate %s`, or %s", n.Hostname, move)
@@ -139,7 +140,7 @@ func volumeAdvice(snap *api.Snapshot, t *api.Task, volume, where string, now tim
 	if isOnCompromisedNode(snap, volume) {
 		back = "that node was compromised, so restore the volume"
 	}
-	return fmt.Sprintf("%s (see `orch volume --help`), or start the task without the data with `orch volume forget %s`", back, volume)
+	return fmt.Sprintf("%s (see `orch volume --help`), or start the task without the data with `orch volume forget %s`", back, shell.Word(volume))
 }
 
 // isOnCompromisedNode reports whether tasks wait for a volume on a node that was removed after a break-in.

@@ -19,6 +19,7 @@ import (
 	"github.com/moby/moby/api/pkg/authconfig"
 	"github.com/moby/moby/api/types/registry"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/input"
 )
@@ -72,7 +73,7 @@ func StoredLogin(host string) (*api.RegistryAuth, error) {
 	maps.DeleteFunc(file.CredentialHelpers, func(_, helper string) bool { return helper != "" && isMissing(helper) })
 	switch login, err := file.GetAuthConfig(host); {
 	case err != nil:
-		return nil, fmt.Errorf("the credential helper has failed; `docker login %s` shows why", host)
+		return nil, fmt.Errorf("the credential helper has failed; `docker login %s` shows why", shell.Word(host))
 	case login.IdentityToken != "":
 		return &api.RegistryAuth{Token: login.IdentityToken}, nil
 	case login.Username != "" || login.Password != "":

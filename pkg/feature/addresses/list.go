@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/feature/addresses/election"
 	"github.com/orch-dev/orch/pkg/find"
@@ -104,13 +105,13 @@ func diagnose(e *api.AddressEntry) (code api.ProblemCode, why, do string) {
 	}
 	switch {
 	case byReason[isDrained] != nil:
-		do = fmt.Sprintf("`orch node activate %s`", byReason[isDrained][0])
+		do = fmt.Sprintf("`orch node activate %s`", shell.Word(byReason[isDrained][0]))
 	case byReason[lacksLabel] != nil:
-		do = fmt.Sprintf("give a node %s: `orch node update --label-add KEY=VALUE %s`", labelText(e.Labels), byReason[lacksLabel][0])
+		do = fmt.Sprintf("give a node %s: `orch node update --label-add KEY=VALUE %s`", labelText(e.Labels), shell.Word(byReason[lacksLabel][0]))
 	case byReason[noEntrance] != nil:
-		do = fmt.Sprintf("`orch node update --label-add entrance=true %s`", byReason[noEntrance][0])
+		do = fmt.Sprintf("`orch node update --label-add entrance=true %s`", shell.Word(byReason[noEntrance][0]))
 	default:
-		do = fmt.Sprintf("bring back a node in the address's subnet, or remove the address with `orch address rm %s`", e.Addr)
+		do = fmt.Sprintf("bring back a node in the address's subnet, or remove the address with `orch address rm %s`", shell.Word(e.Addr.String()))
 	}
 	return api.ProblemAddressUnheld, "no node can hold it: " + strings.Join(causes, "; "), do
 }

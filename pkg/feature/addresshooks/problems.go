@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/network"
@@ -25,7 +26,7 @@ func problems(snap *api.Snapshot, now time.Time) (found []api.Problem) {
 			p.Planned = entranceReboots(snap, now)
 		} else if why := lastFailure(svc, find.Tasks(snap, svc.ID)); why != "" {
 			p.Code, p.Why = api.ProblemHookFailed, "the address hook has failed, so clients may be sent to the wrong nodes: "+why
-			p.Do = fmt.Sprintf("see `orch service logs %s`, and fix the cause. orch retries the hook at least once a minute", p.Name)
+			p.Do = fmt.Sprintf("see `orch service logs %s`, and fix the cause. orch retries the hook at least once a minute", shell.Word(p.Name))
 		} else {
 			continue
 		}

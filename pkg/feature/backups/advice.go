@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/volume"
@@ -54,9 +55,9 @@ func (c *catalog) fromFlag(one *volumeCopy) string {
 	case len(all) < 2:
 		return ""
 	case namesake(one, all) != nil:
-		return " --from " + string(one.node)
+		return " --from " + shell.Word(one.node)
 	}
-	return " --from " + one.hostname
+	return " --from " + shell.Word(one.hostname)
 }
 
 // namesake returns another copy on a node with the same hostname, or nil. One of the two nodes was removed.
@@ -70,7 +71,7 @@ func namesake(one *volumeCopy, all []*volumeCopy) *volumeCopy {
 }
 
 func (c *catalog) useCommand(one, instead *volumeCopy) string {
-	command := "orch volume use " + one.volume + " --node " + instead.hostname + c.fromFlag(one)
+	command := "orch volume use " + shell.Word(one.volume) + " --node " + shell.Word(instead.hostname) + c.fromFlag(one)
 	if instead == one {
 		return command
 	}
@@ -79,7 +80,7 @@ func (c *catalog) useCommand(one, instead *volumeCopy) string {
 
 // restoreCommand restores a copy from its last backup with files. A global service's dump can only be loaded on the copy's own node.
 func (c *catalog) restoreCommand(one *volumeCopy, last *api.VolumeBackup) string {
-	command := "orch volume restore " + one.volume + c.fromFlag(one)
+	command := "orch volume restore " + shell.Word(one.volume) + c.fromFlag(one)
 	if earlier := c.rivalOf(last); earlier != nil {
 		command = c.restoreByID(one, earlier)
 	}
@@ -100,23 +101,23 @@ func afterActivating(n *api.Node, command string) string {
 // unstick says how to go on if a transfer cannot finish. A restore replaces a transfer only if that has lost its node.
 func (c *catalog) unstick(t *api.Transfer) string {
 	first := t.Volumes[0]
-	restore := "orch volume restore " + first.Name
+	restore := "orch volume restore " + shell.Word(first.Name)
 	if one := c.on(first.Name, first.From); one != nil {
 		restore += c.fromFlag(one)
 	}
 	if first.Backup != nil {
-		restore += fmt.Sprintf(" --backup %.12s", first.Backup.ID)
+		restore += " --backup " + shell.Word(shortID(first.Backup))
 	}
 	if t.Stack != nil {
-		return fmt.Sprintf("fix that, and orch goes on. Or end it with `orch volume cancel %s`, and repeat your command", first.Name)
+		return fmt.Sprintf("fix that, and orch goes on. Or end it with `orch volume cancel %s`, and repeat your command", shell.Word(first.Name))
 	}
 	if !volume.IsReady(c.snap, t.To) {
 		return fmt.Sprintf("fix that, and orch goes on. If the node is lost, run `%s`", restore)
 	}
 	if first.Backup == nil || len(t.Volumes) > 1 {
-		return fmt.Sprintf("fix that, and orch goes on. Or end it with `orch volume cancel %s`, and repeat your command", first.Name)
+		return fmt.Sprintf("fix that, and orch goes on. Or end it with `orch volume cancel %s`, and repeat your command", shell.Word(first.Name))
 	}
-	return fmt.Sprintf("fix that, and orch goes on. Or start again: `orch volume cancel %s && %s`", first.Name, restore)
+	return fmt.Sprintf("fix that, and orch goes on. Or start again: `orch volume cancel %s && %s`", shell.Word(first.Name), restore)
 }
 
 // withoutBackup returns the volumes of the lost copies that have no backup.
@@ -142,7 +143,7 @@ func (c *catalog) unpin(one *volumeCopy, group []*volumeCopy, to *api.Node) (bes
 		for _, svc := range c.services(volumes...) {
 			for _, constraint := range svc.Spec.Placement.Constraints {
 				if !constraint.Matches(n) && !svc.Spec.Mode.Job() {
-					commands = append(commands, fmt.Sprintf("orch service update --detach --constraint-rm %s %s", quoted(constraint.String()), svc.Spec.Name))
+					commands = append(commands, fmt.Sprintf("orch service update --detach --constraint-rm %s %s", shell.Word(constraint.String()), svc.Spec.Name))
 				}
 			}
 		}
@@ -152,9 +153,6 @@ func (c *catalog) unpin(one *volumeCopy, group []*volumeCopy, to *api.Node) (bes
 	}
 	return best
 }
-
-// quoted returns a text as one word of a shell.
-func quoted(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 // settleDispute describes a disputed copy, and the commands that choose its data.
 func (c *catalog) settleDispute(one *volumeCopy) (why, do string) {
@@ -206,3 +204,6 @@ func (c *catalog) lacksLoader(b *api.VolumeBackup) bool {
 	_, _, err := c.loaderOf(b.Volume, b)
 	return err != nil
 }
+
+// shortID returns the beginning of a backup's ID, which commands accept for it.
+func shortID(b *api.VolumeBackup) string { return fmt.Sprintf("%.12s", b.ID) }

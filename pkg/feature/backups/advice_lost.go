@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/scheduler"
 	"github.com/orch-dev/orch/pkg/volume"
@@ -42,7 +43,7 @@ func (c *catalog) wayOn(one *volumeCopy, now time.Time) (why, do string) {
 		return why, "that node was compromised, so " + w.does + ": `" + w.command + "`"
 	case n == nil:
 	case n.IsAwaited():
-		return why + ". Most nodes fell silent at once, and tasks may still write there", "wait; see `orch why " + one.hostname + "`"
+		return why + ". Most nodes fell silent at once, and tasks may still write there", "wait; see `orch why " + shell.Word(one.hostname) + "`"
 	case n.KernelAnswers():
 		why += ". Only the node's daemon is away, and tasks may still write there"
 		return why, "restart the daemon on " + one.hostname + ". Only if that does not bring the node back, " + w.does + ": `" + w.command + "`"
@@ -60,7 +61,7 @@ func (c *catalog) wayOn(one *volumeCopy, now time.Time) (why, do string) {
 // bestWay chooses the newest data that is left. last is the copy's last backup, or nil.
 func (c *catalog) bestWay(one *volumeCopy, group []*volumeCopy, last *api.VolumeBackup) way {
 	if device := c.records.Device(one.volume); device != "" && one.loss.HasVanished() {
-		return way{does: "check that " + device + " on " + one.hostname + " has the data, and go on with it", command: "orch volume forget " + one.volume}
+		return way{does: "check that " + device + " on " + one.hostname + " has the data, and go on with it", command: "orch volume forget " + shell.Word(one.volume)}
 	}
 	old, retired := c.newerOldCopy(one, last), c.newerRetired(one.volume, last)
 	retiredIsNewest := retired != nil && (old == nil || retired.At.After(old.record.Left))
@@ -85,14 +86,14 @@ func (c *catalog) bestWay(one *volumeCopy, group []*volumeCopy, last *api.Volume
 	}
 	w := way{found: c.otherCopies(one), does: "go on from that backup without the later writes", command: c.restoreCommand(one, last)}
 	if without := c.withoutBackup(group[1:]); len(without) > 0 {
-		w.command = "orch volume forget " + strings.Join(without, " ") + " && " + w.command
+		w.command = "orch volume forget " + shell.Words(without) + " && " + w.command
 		w.does += ", and without the data of " + strings.Join(without, ", ")
 	}
 	return w
 }
 
 func withoutData(one *volumeCopy) way {
-	w := way{does: "start without the data", command: "orch volume forget " + one.volume}
+	w := way{does: "start without the data", command: "orch volume forget " + shell.Word(one.volume)}
 	if one.loss == volume.Unmarked || one.loss == volume.Older {
 		w.does = "go on with what the volume has now"
 	}
@@ -103,7 +104,7 @@ func useRetired(name string, retired *volume.RetiredCopy, flags string) way {
 	return way{
 		found:   fmt.Sprintf("Node %s has the files of its former mirror in %s", retired.Node.Hostname, retired.Name),
 		does:    "take these files",
-		command: fmt.Sprintf("orch volume use %s --content %s --node %s%s", name, retired.Name, retired.Node.Hostname, flags),
+		command: fmt.Sprintf("orch volume use %s --content %s --node %s%s", shell.Word(name), shell.Word(retired.Name), retired.Node.Hostname, flags),
 		to:      retired.Node,
 	}
 }
@@ -143,9 +144,9 @@ func (c *catalog) awaitedData(name string) (why, do string) {
 	if cause == volume.NoCause {
 		return "", ""
 	}
-	why, forget := "it "+cause.Text(""), fmt.Sprintf("`orch volume forget %s` starts without that data", name)
+	why, forget := "it "+cause.Text(""), fmt.Sprintf("`orch volume forget %s` starts without that data", shell.Word(name))
 	if unmarked := c.where(name, c.lacksForeignStamp); cause == volume.MovedBefore && len(unmarked) > 0 {
-		forget = fmt.Sprintf("`orch volume forget %s` goes on with the copy of unknown age on %s", name, hostnames(unmarked))
+		forget = fmt.Sprintf("`orch volume forget %s` goes on with the copy of unknown age on %s", shell.Word(name), hostnames(unmarked))
 	}
 	last := c.lastBackup(&volumeCopy{volume: name})
 	if retired := c.newerRetired(name, last); retired != nil {
@@ -156,7 +157,7 @@ func (c *catalog) awaitedData(name string) (why, do string) {
 		return why, "bring the machine with the data back, or " + deployLoader + ". Otherwise, " + forget
 	}
 	if last != nil && len(c.where(name, (*volumeCopy).current)) <= 1 {
-		return why, fmt.Sprintf("bring the machine with the data back, or go on from the %s of %s: `orch volume restore %s`. Otherwise, %s", nounOf(last), dateOf(last), name, forget)
+		return why, fmt.Sprintf("bring the machine with the data back, or go on from the %s of %s: `orch volume restore %s`. Otherwise, %s", nounOf(last), dateOf(last), shell.Word(name), forget)
 	}
 	return why, "bring the machine with the data back. Otherwise, " + forget
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -26,7 +27,7 @@ func (p *preparation) chooseBackup(one *volumeCopy) (*api.VolumeBackup, error) {
 	}
 	all = slices.DeleteFunc(all, func(b *api.VolumeBackup) bool { return !isOf(b, one, p.to) })
 	if len(all) == 0 {
-		return nil, api.Errorf(api.CodeNotFound, "only other copies of %s have backups: `orch volume backups %s` lists them, and --backup ID selects one", one.volume, one.volume)
+		return nil, api.Errorf(api.CodeNotFound, "only other copies of %s have backups: `orch volume backups %s` lists them, and --backup ID selects one", one.volume, shell.Word(one.volume))
 	}
 	if own := slices.DeleteFunc(slices.Clone(all), p.isForeign); len(own) > 0 && (first == nil || p.req.Backup == "") {
 		all = own
@@ -99,7 +100,7 @@ func (c *catalog) byID(volume, prefix string) (*api.VolumeBackup, error) {
 	case err != nil:
 		return nil, err
 	case len(all) == 0:
-		return nil, api.Errorf(api.CodeNotFound, "volume %s has no backup %q: `orch volume backups %s` lists them", volume, prefix, volume)
+		return nil, api.Errorf(api.CodeNotFound, "volume %s has no backup %q: `orch volume backups %s` lists them", volume, prefix, shell.Word(volume))
 	case len(all) == 1:
 		return all[0], nil
 	}
@@ -108,5 +109,5 @@ func (c *catalog) byID(volume, prefix string) (*api.VolumeBackup, error) {
 
 func noBackup(volume string) error {
 	return api.Errorf(api.CodeNotFound, "volume %s has no backup: `orch volume backup %s` makes one, and x-orch.backup in the compose file makes them on a schedule. "+
-		"To restore another volume's backup into it, give --backup ID. `%s` restores all volumes of a stack from another one", volume, volume, stackCommand("STACK", "OTHER"))
+		"To restore another volume's backup into it, give --backup ID. `%s` restores all volumes of a stack from another one", volume, shell.Word(volume), stackCommand("STACK", "OTHER"))
 }

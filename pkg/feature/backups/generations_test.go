@@ -143,7 +143,7 @@ func TestAdviceForAPinnedDatabase(t *testing.T) {
 	c := newCluster(t, pinned)
 	c.backUp("shop_data")
 	c.setState("n1", api.NodeDown)
-	c.advises("orch service update --detach --constraint-rm 'node.hostname==n1' shop_db && orch volume restore shop_data")
+	c.advises("orch service update --detach --constraint-rm node.hostname==n1 shop_db && orch volume restore shop_data")
 	c.must(c.deploy(strings.Replace(pinned, "node.hostname == n1, ", "", 1)))
 	c.until(api.TransferDone, request(api.TransferRestore, ""))
 	c.runs("shop_db.1 on n2")

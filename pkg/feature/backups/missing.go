@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/feature/backups/work"
 	"github.com/orch-dev/orch/pkg/overview"
@@ -57,7 +58,7 @@ func summarize(backups []*api.VolumeBackup) string {
 func describeMissing(store string, missing []*api.VolumeBackup) (why, do string) {
 	why = fmt.Sprintf("the repository has lost %s, which had not expired. No expired backup is deleted meanwhile", summarize(missing))
 	do = fmt.Sprintf("find out who has deleted them. Bring the repository's files back from the server's old versions, and orch lists the backups again. "+
-		"Or give them up with `orch volume store update %s --forget-missing`", store)
+		"Or give them up with `orch volume store update %s --forget-missing`", shell.Word(store))
 	return why, do
 }
 

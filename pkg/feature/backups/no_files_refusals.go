@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/volume"
 )
@@ -35,7 +36,7 @@ func (c *catalog) rivalOf(b *api.VolumeBackup) *api.VolumeBackup {
 
 // restoreByID returns the command that restores a copy from a backup.
 func (c *catalog) restoreByID(one *volumeCopy, from *api.VolumeBackup) string {
-	return fmt.Sprintf("orch volume restore %s%s --backup %.12s", one.volume, c.fromFlag(one), from.ID)
+	return fmt.Sprintf("orch volume restore %s%s --backup %s", shell.Word(one.volume), c.fromFlag(one), shell.Word(shortID(from)))
 }
 
 // checkTested returns an error if one of the backups that a test has restored is the problem backup-empty.

@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/volume"
@@ -51,9 +52,9 @@ func checkPolicy(p *change.Plan, svc *api.Service, b *api.BackupPolicy) error {
 		switch {
 		case old == nil || len(all[name]) == 0:
 		case b.Keep < old.Keep:
-			p.Warn("the existing backups of volume %[1]s keep their longer keep: `orch volume expire %[1]s` gives them the new one", name)
+			p.Warn("the existing backups of volume %[1]s keep their longer keep: `orch volume expire %[1]s` gives them the new one", shell.Word(name))
 		case b.Keep > old.Keep && slices.ContainsFunc(volume.Series(all[name], p.Now()), long):
-			return api.Errorf(api.CodeInvalid, "a longer keep would extend more than %d existing backups: first add thin to x-orch.backup, and run `orch volume expire %s`", volume.MaxBackups, name)
+			return api.Errorf(api.CodeInvalid, "a longer keep would extend more than %d existing backups: first add thin to x-orch.backup, and run `orch volume expire %s`", volume.MaxBackups, shell.Word(name))
 		}
 	}
 	return err

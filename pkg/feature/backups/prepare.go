@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/volume"
@@ -136,7 +137,7 @@ func (p *preparation) supersede() (changes []api.Change, _ error) {
 		case other == nil:
 			continue
 		case volume.TargetsAreReady(p.snap, other):
-			return nil, api.Errorf(api.CodeConflict, "the %s has not ended: wait for it, or end it with `orch volume cancel %s`", volume.Describe(other), name)
+			return nil, api.Errorf(api.CodeConflict, "the %s has not ended: wait for it, or end it with `orch volume cancel %s`", volume.Describe(other), shell.Word(name))
 		}
 		changes = api.Merge(changes, fail(p.snap.With(changes), other, "its node was lost, and the "+volume.Describe(p.t)+" has replaced it", p.now))
 		put, err := transferRecords.Put(p.snap, other.ID, other)
@@ -231,7 +232,7 @@ func (p *preparation) add(one *volumeCopy) (*api.TransferVolume, error) {
 		v.To, v.ToName = p.to.ID, p.to.Hostname
 	}
 	if m := p.records.Mirror(v.Name); m != nil && m.Seen[p.to.ID].Primary {
-		return nil, api.Errorf(api.CodeConflict, "node %s still has the mirror %s from before the cluster was recovered or restored: first run `orch volume forget %[2]s`", p.to.Hostname, v.Name)
+		return nil, api.Errorf(api.CodeConflict, "node %s still has the mirror %s from before the cluster was recovered or restored: first run `orch volume forget %[2]s`", p.to.Hostname, shell.Word(v.Name))
 	}
 	if len(v.Slots) == 0 {
 		v.Slots = p.slotsWithout(one.volume)
@@ -257,7 +258,7 @@ func (p *preparation) refuseOccupied(there *volumeCopy) error {
 	if there.loss.HasVanished() {
 		advice += fmt.Sprintf(", or first decide about that copy, which %s: see `orch doctor`", there.loss.Text(there.hostname))
 	} else if p.checkRemovable(there, false) == nil {
-		advice += fmt.Sprintf(". If you no longer need that data, `orch volume rm %s --node %s` deletes it", there.volume, there.hostname)
+		advice += fmt.Sprintf(". If you no longer need that data, `orch volume rm %s --node %s` deletes it", shell.Word(there.volume), shell.Word(there.hostname))
 	}
 	return api.Errorf(api.CodeConflict, "node %s has its own current copy of %s, with other data: %s", there.hostname, there.volume, advice)
 }
@@ -318,7 +319,7 @@ func (p *preparation) addOthers() error {
 		case p.req.Kind == api.TransferRestore && v.Lost && !volume.CanSwitch(p.snap, p.records.Mirror(v.Name)):
 			if err = p.restore(v, one); api.CodeOf(err) == api.CodeNotFound {
 				err = api.Errorf(api.CodeDataLoss, "the same tasks need the volume %s, which has no backup that fits, and %s: "+
-					"bring its data back, or give the volume up with `orch volume forget %[1]s`, so that it starts empty", one.volume, one.lossText())
+					"bring its data back, or give the volume up with `orch volume forget %[1]s`, so that it starts empty", shell.Word(one.volume), one.lossText())
 			}
 		default:
 			err = p.move(v)
@@ -414,7 +415,7 @@ func (p *preparation) restore(v *api.TransferVolume, one *volumeCopy) error {
 // warnAboutChoice warns if a backup may not have the data that the user expects of the volume.
 func (p *preparation) warnAboutChoice(v *api.TransferVolume, one *volumeCopy, chosen *api.VolumeBackup) {
 	if plain := p.req.Backup == "" && p.req.At.IsZero(); plain && one.isNewerThan(chosen) && !chosen.At.Equal(one.content().Base) {
-		p.warn("backup %.12s has the data that the last restore of %s has replaced: `orch volume backups %[2]s` lists the others", chosen.ID, v.Name)
+		p.warn("backup %.12s has the data that the last restore of %s has replaced: `orch volume backups %[2]s` lists the others", chosen.ID, shell.Word(v.Name))
 	}
 	if skipped := p.replacedAfter(one, chosen); skipped != nil && p.req.Backup == "" && p.req.At.IsZero() {
 		p.warn("backup %.12s of %s is newer, but has the data that the last restore of %s has replaced: --backup %.12[1]s takes it", skipped.ID, dateOf(skipped), v.Name)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/reboot"
@@ -123,19 +124,19 @@ func (c *catalog) problemOf(s *copyStatus, now time.Time) (code api.ProblemCode,
 		return api.ProblemVolumeLost, why, do
 	case s.Backup.Failures > 0:
 		return api.ProblemBackupFailed, fmt.Sprintf("the backup to %s failed (%s): %s", s.policy.Store, last, s.Backup.Error),
-			fmt.Sprintf("fix the cause; orch tries again by itself, or at once with `orch volume backup %s`", s.volume)
+			fmt.Sprintf("fix the cause; orch tries again by itself, or at once with `orch volume backup %s`", shell.Word(s.volume))
 	case s.overdue:
 		why = fmt.Sprintf("the backup is overdue: %s, and its interval is %s", last, overview.Duration(s.policy.Every))
 		if obstacle := c.obstacle(c.backedUpWith(s.volumeCopy), now); obstacle != "" {
 			why += "; " + obstacle
 		}
-		return api.ProblemBackupOverdue, why, fmt.Sprintf("`orch volume backup %s` makes one, or shows what it waits for. If backups take longer than their interval, raise `every`", s.volume)
+		return api.ProblemBackupOverdue, why, fmt.Sprintf("`orch volume backup %s` makes one, or shows what it waits for. If backups take longer than their interval, raise `every`", shell.Word(s.volume))
 	case withoutFiles != nil:
 		why, do = c.noFilesProblem(s.volumeCopy, withoutFiles, now)
 		return api.ProblemBackupEmpty, why, do
 	case s.Verify.Failures > 0:
 		return api.ProblemVerifyFailed, "the test restore of its backup failed: " + s.Verify.Error,
-			fmt.Sprintf("fix the cause, then run `orch volume backup %s` and `orch volume verify %s`", s.volume, s.volume)
+			fmt.Sprintf("fix the cause, then run `orch volume backup %s` and `orch volume verify %s`", shell.Word(s.volume), shell.Word(s.volume))
 	}
 	return "", "", ""
 }
@@ -175,7 +176,7 @@ func explain(snap *api.Snapshot, now time.Time, why *api.Why) {
 		for _, one := range c.where(name, func(o *volumeCopy) bool { return o.current() && c.concerns(o, why) }) {
 			if t := c.records.Transfer(name); t != nil {
 				if !told[t.ID] {
-					why.Reasons = append(why.Reasons, fmt.Sprintf("the %s is running (%s); `orch volume cancel %s` ends it", volume.Describe(t), t.Phase, name))
+					why.Reasons = append(why.Reasons, fmt.Sprintf("the %s is running (%s); `orch volume cancel %s` ends it", volume.Describe(t), t.Phase, shell.Word(name)))
 				}
 				told[t.ID] = true
 			} else if c.dispute(one) != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/volume"
 	"github.com/orch-dev/orch/pkg/wait"
@@ -88,7 +89,7 @@ func (a attempts) mayRetry(now time.Time) bool {
 func findStore(snap *api.Snapshot, name string) (*store, error) {
 	s, err := storeRecords.Get(snap, name)
 	if s == nil && err == nil {
-		return nil, api.Errorf(api.CodeNotFound, "no backup store is named %q: `orch volume store ls` lists the stores, and `orch volume store create %s LOCATION` adds one", name, name)
+		return nil, api.Errorf(api.CodeNotFound, "no backup store is named %q: `orch volume store ls` lists the stores, and `orch volume store create %s LOCATION` adds one", name, shell.Word(name))
 	}
 	return s, err
 }

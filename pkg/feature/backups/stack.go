@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/volume"
@@ -14,7 +15,7 @@ import (
 // The restore of a stack is one transfer with a target for each group of volumes. It only reads the other stack's backups.
 
 func stackCommand(into, from string) string {
-	return fmt.Sprintf("orch volume restore --stack %s --from-stack %s", into, from)
+	return fmt.Sprintf("orch volume restore --stack %s --from-stack %s", shell.Word(into), shell.Word(from))
 }
 
 func checkStackRequest(req *api.TransferRequest) error {
@@ -104,7 +105,7 @@ func (p *preparation) runningInStack() (*api.Transfer, error) {
 		if isSame && volume.TargetsAreReady(p.snap, t) {
 			return t, nil
 		}
-		return nil, api.Errorf(api.CodeConflict, "the %s has not ended: wait for it, or end it with `orch volume cancel %s`", volume.Describe(t), t.Volumes[0].Name)
+		return nil, api.Errorf(api.CodeConflict, "the %s has not ended: wait for it, or end it with `orch volume cancel %s`", volume.Describe(t), shell.Word(t.Volumes[0].Name))
 	}
 	return nil, err
 }
@@ -189,6 +190,6 @@ func checkDirection(snap *api.Snapshot, t *api.Transfer, consent api.Consent, dr
 		t.Warnings = append(t.Warnings, fmt.Sprintf("%s: the restore needs the confirmation %s", doubt, id))
 		return nil
 	}
-	err := api.Errorf(api.CodeConflict, "nothing was changed: %s. This command replaces the data of %s. If you mean that, give --accept %s", doubt, t.Stack.Into, id)
+	err := api.Errorf(api.CodeConflict, "nothing was changed: %s. This command replaces the data of %s. If you mean that, give --accept %s", doubt, t.Stack.Into, shell.Word(id))
 	return api.NeedsAccept(err, []api.LapseID{id})
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
 	"github.com/orch-dev/orch/pkg/volume"
@@ -68,7 +69,7 @@ type pairing struct {
 	backups  map[string]*api.VolumeBackup // by the name of the volume that gets it
 	warnings []string
 	problems []string
-	toExcept []string // the keys of the volumes with a problem
+	toExcept []string // the arguments that leave out the volumes with a problem
 }
 
 // pair returns the pairs for a request. It refuses if a volume of either stack would be left out unasked.
@@ -106,8 +107,8 @@ func (c *catalog) pair(req api.StackRestore, at time.Time) (*pairing, error) {
 func (p *pairing) refusal() error {
 	problems := strings.Join(p.problems, "\n  ")
 	if len(p.backups) > 0 {
-		return api.Errorf(api.CodeConflict, "nothing was changed, because stack %s would get only a part of the data of %s:\n  %s\nTo restore the other volumes, add --except %s",
-			p.Into, p.From, problems, strings.Join(p.toExcept, " --except "))
+		return api.Errorf(api.CodeConflict, "nothing was changed, because stack %s would get only a part of the data of %s:\n  %s\nTo restore the other volumes, add %s",
+			p.Into, p.From, problems, shell.Words(p.toExcept))
 	}
 	if isLocal(p.snap, &p.StackRestore) && !p.hasBackups(p.From) && p.hasBackups(p.Into) {
 		problems += fmt.Sprintf("\nOnly stack %s has backups, so the arguments may be swapped: `%s` replaces the data of %s", p.Into, stackCommand(p.From, p.Into), p.From)
@@ -221,7 +222,7 @@ func (p *pairing) settle(into, from *stackVolume) {
 	case p.records.IsCache(both[0].name):
 		p.LeftOut = append(p.LeftOut, both[0].name)
 	default:
-		p.problems, p.toExcept = append(p.problems, problem), append(p.toExcept, both[0].key)
+		p.problems, p.toExcept = append(p.problems, problem), append(p.toExcept, "--except", both[0].key)
 	}
 }
 
@@ -241,7 +242,7 @@ func (p *pairing) backupFor(into, from *stackVolume) (_ *api.VolumeBackup, probl
 	}
 	copies := p.where(into.name, (*volumeCopy).current)
 	if len(copies) > 1 {
-		return nil, fmt.Sprintf("%s has separate copies on %s: restore each with `orch volume restore %[1]s --from NODE --backup ID`", into.name, hostnames(copies))
+		return nil, fmt.Sprintf("%s has separate copies on %s: restore each with `orch volume restore %[1]s --from NODE --backup ID`", shell.Word(into.name), hostnames(copies))
 	}
 	if len(copies) == 0 {
 		copies = []*volumeCopy{{volume: into.name, slots: p.slotsWithout(into.name)}}
@@ -258,7 +259,7 @@ func (p *pairing) choose(source string, into *volumeCopy) (_ *api.VolumeBackup, 
 	if slices.ContainsFunc(all, func(b *api.VolumeBackup) bool { return keyOf(b) != keyOf(all[0]) }) {
 		all = slices.DeleteFunc(all, func(b *api.VolumeBackup) bool { return keyOf(b) != volume.CopyKey(source, into.slot(), into.hostname) })
 		if len(all) == 0 {
-			return nil, fmt.Sprintf("%s has backups of several copies: choose one with `orch volume restore %s --backup ID`", source, into.volume)
+			return nil, fmt.Sprintf("%s has backups of several copies: choose one with `orch volume restore %s --backup ID`", source, shell.Word(into.volume))
 		}
 		p.warnings = append(p.warnings, fmt.Sprintf("%s has backups of several copies, and %s gets only the one from %s", source, into.volume, all[len(all)-1].Node))
 	}

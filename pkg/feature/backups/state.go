@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/backup"
 	"github.com/orch-dev/orch/pkg/network"
@@ -201,7 +202,7 @@ func (s *server) writeState(ctx context.Context, st *store) (none savedState, _ 
 	})
 	if isWrongKey(err) {
 		return none, fmt.Errorf("the store's key does not open the repository any more. If its password was changed, give orch the new one: "+
-			"`orch volume store create %s %s --key-file FILE`. Keep the old key for the states that were saved before", st.Access.Name, st.Access.Repository)
+			"`orch volume store create %s %s --key-file FILE`. Keep the old key for the states that were saved before", shell.Word(st.Access.Name), shell.Word(st.Access.Repository))
 	}
 	return savedState{ID: saved.ID, At: head.Made, Epoch: snap.Cluster.Epoch}, err
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/restic"
 	"github.com/orch-dev/orch/pkg/volume"
@@ -83,7 +84,7 @@ func (f *Fetched) list(ctx context.Context, cfg Config, st *store) ([]restic.Sna
 // planListing deletes the records of backups that a store has lost, and records the cluster's newer backups.
 func (f *Fetched) planListing(snap *api.Snapshot, st *store, found listing) (changes []api.Change, _ error) {
 	name := st.Access.Name
-	again := fmt.Sprintf("run `orch volume store create %s %s` with the store's credentials before you restore volumes", name, st.Access.Repository)
+	again := fmt.Sprintf("run `orch volume store create %s %s` with the store's credentials before you restore volumes", shell.Word(name), shell.Word(st.Access.Repository))
 	if found.err != nil {
 		f.warn("store %s cannot be read, so the list of its backups is that of %s: %v. To get newer backups, fix that and %s", name, utc(f.saved), found.err, again)
 		return nil, nil

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/backup"
 	"github.com/orch-dev/orch/pkg/find"
@@ -82,7 +83,7 @@ func (f *Fetched) PlanAdopt(snap *api.Snapshot) ([]api.Change, error) {
 	}
 	if login, _ := workerLogins.Get(snap, st.Access.Name); login != nil && f.location.Repository != st.Access.Repository {
 		f.warn("store %[1]s has another address than before. Run `orch volume store update %[1]s --test`, "+
-			"which tests whether the login for workers leads to the same repository", st.Access.Name)
+			"which tests whether the login for workers leads to the same repository", shell.Word(st.Access.Name))
 	}
 	st.Access.StoreLocation, st.State, st.Prune = f.location, attempts{Succeeded: f.saved}, attempts{Succeeded: st.Prune.Succeeded}
 	return storeRecords.Put(snap, st.Access.Name, st)
@@ -128,7 +129,7 @@ func (f *Fetched) startEmpty(used map[string][]user, backups map[string][]*api.V
 			continue
 		}
 		warnings = append(warnings, fmt.Sprintf("each node has its own volume %s, which starts empty on a new machine: "+
-			"`orch volume restore %s --node NODE --at %s` brings back the data of that host name", name, name, utc(f.saved)))
+			"`orch volume restore %s --node NODE --at %s` brings back the data of that host name", name, shell.Word(name), shell.Word(utc(f.saved))))
 	}
 	return warnings
 }

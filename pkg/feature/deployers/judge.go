@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -66,16 +67,8 @@ func (j *judge) err() error {
 	if len(j.missing) > 0 {
 		text += "\nan admin can grant that: orch user update " + j.user.Name
 		for _, g := range j.missing {
-			text += " --grant-add " + shellWord(string(g))
+			text += " --grant-add " + shell.Word(string(g))
 		}
 	}
 	return api.Errorf(api.CodeDenied, "%s", text)
-}
-
-// shellWord quotes text from a compose file, which an admin may paste into a shell.
-func shellWord(text string) string {
-	if strings.Trim(strings.ToLower(text), "abcdefghijklmnopqrstuvwxyz0123456789=/:._-") == "" {
-		return text
-	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }

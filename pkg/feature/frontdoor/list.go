@@ -9,6 +9,7 @@ import (
 
 	"github.com/docker/go-units"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/acme/certs"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
@@ -135,7 +136,7 @@ func (l *routeLister) doorProblem() string {
 }
 
 func missingSecret(name string) string {
-	return fmt.Sprintf("the secret %s does not exist: create it with `orch secret create %s FILE`", name, name)
+	return fmt.Sprintf("the secret %s does not exist: create it with `orch secret create %s FILE`", name, shell.Word(name))
 }
 
 // ownCertificate describes the certificate in a user's secret.

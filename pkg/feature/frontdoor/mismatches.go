@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/acme/certs"
 	"github.com/orch-dev/orch/pkg/addrset"
 	"github.com/orch-dev/orch/pkg/api"
@@ -163,7 +164,7 @@ func (p *proxies) adviseTrust(via api.Sources) string {
 	case len(wanted) > longest:
 		wanted = "RANGES"
 	}
-	do := fmt.Sprintf("an admin trusts the proxy with `orch cluster update --trusted-proxies %s`", wanted)
+	do := fmt.Sprintf("an admin trusts the proxy with `orch cluster update --trusted-proxies %s`", shell.Word(wanted))
 	if p.exist() {
 		do = fmt.Sprintf("an admin adds %s to the trusted proxies of `orch cluster inspect`, and gives them all in --trusted-proxies", wanted)
 	}

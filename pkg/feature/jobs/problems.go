@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 )
@@ -40,17 +41,17 @@ func problem(svc *api.Service, now time.Time) api.Problem {
 		}
 		if lasts := now.Sub(run.StartedAt); lasts > limit {
 			return of(api.ProblemJobHangs, 0, fmt.Sprintf("run %d of the job has not ended after %s, and blocks the schedule", run.Number, overview.Duration(lasts)),
-				fmt.Sprintf("see `orch job logs %s`. `orch job stop %[1]s` ends the run, and x-orch.timeout limits later runs", name))
+				fmt.Sprintf("see `orch job logs %s`. `orch job stop %[1]s` ends the run, and x-orch.timeout limits later runs", shell.Word(name)))
 		}
 	}
 	last := svc.Job.Last(func(r *api.JobRun) bool { return r.State == api.RunSucceeded || r.State == api.RunFailed })
 	if last == nil || last.State == api.RunSucceeded {
 		return api.Problem{}
 	}
-	remedy := fmt.Sprintf("a run succeeds: `orch job run %s`", name)
+	remedy := fmt.Sprintf("a run succeeds: `orch job run %s`", shell.Word(name))
 	if svc.Spec.Job.NoManual {
-		remedy = fmt.Sprintf("its next run succeeds, or you pause it: `orch service scale %s=0`", name)
+		remedy = fmt.Sprintf("its next run succeeds, or you pause it: `orch service scale %s=0`", shell.Word(name))
 	}
 	return of(api.ProblemJobFailed, last.Number, fmt.Sprintf("run %d of the job has failed: %s", last.Number, overview.FirstLine(last.Message)),
-		fmt.Sprintf("see `orch job logs %s %d`, and fix the cause. The job is broken until %s", name, last.Number, remedy))
+		fmt.Sprintf("see `orch job logs %s %d`, and fix the cause. The job is broken until %s", shell.Word(name), last.Number, remedy))
 }

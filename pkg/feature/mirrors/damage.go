@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/mirror"
 	"github.com/orch-dev/orch/pkg/overview"
@@ -58,7 +59,7 @@ func recentDamage(m *api.Mirror, status volume.MirrorStatus, now time.Time) (fou
 	if d := status.Damage.Overtaken; isRecent(d.At) {
 		found = append(found, damageProblem{
 			fmt.Sprintf("its primary has gone on with older data than the copy on %s had, as after the return of a disk to a snapshot", d.Hostname),
-			fmt.Sprintf("find the later files in the volume %s_mirror-DATE on %s. `orch volume use %[1]s --content NAME` takes them, and gives up the writes since", m.Volume, d.Hostname),
+			fmt.Sprintf("find the later files in the volume %s_mirror-DATE on %s. `orch volume use %[1]s --content NAME` takes them, and gives up the writes since", shell.Word(m.Volume), d.Hostname),
 		})
 	}
 	if d := status.Damage.Unreadable; isRecent(d.At) {

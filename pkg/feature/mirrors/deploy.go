@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/find"
@@ -62,7 +63,7 @@ func checkRetirement(p *change.Plan) error {
 		made := slices.IndexFunc(g.members, func(m *api.Mirror) bool { return m.Made })
 		if s := g.surveyNodes(); made >= 0 && s.suitable < 2 {
 			return api.Errorf(api.CodeConflict, "nothing was changed, because fewer than two nodes would be left for the mirror %s%s. "+
-				"First add a node, or keep one copy with `orch volume unmirror %[1]s`", g.members[made].Volume, s.objections)
+				"First add a node, or keep one copy with `orch volume unmirror %[1]s`", shell.Word(g.members[made].Volume), s.objections)
 		}
 	}
 	return nil
@@ -123,7 +124,7 @@ func addMirror(p *change.Plan, stack string, spec api.MirrorSpec) error {
 		return api.Errorf(api.CodeConflict, "volume %s: the %s has not ended: wait for it, and deploy again", name, volume.Describe(t))
 	case m == nil && len(homes) > 1:
 		return api.Errorf(api.CodeConflict, "volume %s has separate data on %s, and a mirror has one content: scale its service to 1, and delete the other copies with `orch volume rm %[1]s --node NODE`",
-			name, overview.Enumerate(homes, "and"))
+			shell.Word(name), overview.Enumerate(homes, "and"))
 	case m == nil && records.Dispute(name, 1) != nil:
 		return api.Errorf(api.CodeConflict, "volume %s may be out of date: follow `orch doctor` first", name)
 	case m == nil:
@@ -136,7 +137,7 @@ func addMirror(p *change.Plan, stack string, spec api.MirrorSpec) error {
 		}
 	case m.Made && spec.Size < volume.ActualSize(snap, m):
 		return api.Errorf(api.CodeConflict, "volume %s has the size %s, and cannot shrink to %s: keep its size. Or make it plain with `orch volume unmirror %[1]s`, and deploy again",
-			name, overview.Bytes(volume.ActualSize(snap, m)), overview.Bytes(spec.Size))
+			shell.Word(name), overview.Bytes(volume.ActualSize(snap, m)), overview.Bytes(spec.Size))
 	}
 	m.MirrorSpec = spec
 	if volume.IsMounted(m) && m.Mounted != spec && !growsInUse(snap, m) {
@@ -179,7 +180,7 @@ func warnStillMirrored(p *change.Plan, d change.Deploy) {
 				continue
 			}
 			if !slices.ContainsFunc(d.Mirrors, func(s api.MirrorSpec) bool { return s.Volume == m.Volume }) {
-				p.Warn("volume %s stays mirrored, although the file does not give it copies: 2. `orch volume unmirror %[1]s` makes it plain", m.Volume)
+				p.Warn("volume %s stays mirrored, although the file does not give it copies: 2. `orch volume unmirror %[1]s` makes it plain", shell.Word(m.Volume))
 			}
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/volume"
 )
@@ -36,5 +37,5 @@ func (g *group) whyNotMade(m *api.Mirror) (why, do string) {
 	if g.hasNoData(m) {
 		otherSize = "lower x-orch.size if the disk is too small"
 	}
-	return why, fmt.Sprintf("fix that on %s, or %s. Or go on with a plain volume: `orch volume unmirror %s`", m.Primary.Hostname, otherSize, m.Volume)
+	return why, fmt.Sprintf("fix that on %s, or %s. Or go on with a plain volume: `orch volume unmirror %s`", m.Primary.Hostname, otherSize, shell.Word(m.Volume))
 }

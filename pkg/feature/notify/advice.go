@@ -1,17 +1,16 @@
 package notify
 
 import (
-	"strings"
-
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/feature/notify/send"
 )
 
 // replaceCommand returns the command that gives a target another URL, and keeps its settings. The target may be nil.
 func replaceCommand(name string, t *send.Target) string {
-	words := []string{"orch notify add --replace", name}
+	words := []string{"orch", "notify", "add", "--replace", name}
 	if t == nil {
-		return strings.Join(words, " ")
+		return shell.Words(words)
 	}
 	if t.Type == api.NotifyHeartbeat {
 		words = append(words, "--heartbeat")
@@ -30,7 +29,7 @@ func replaceCommand(name string, t *send.Target) string {
 	if t.CACert != "" {
 		words = append(words, "--ca-cert", "FILE")
 	}
-	return strings.Join(words, " ")
+	return shell.Words(words)
 }
 
 // typeByURL returns the type that a target gets without --type.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/feature/notify/news"
 	"github.com/orch-dev/orch/pkg/feature/notify/send"
@@ -160,7 +161,7 @@ func problems(snap *api.Snapshot, _ time.Time) (found []api.Problem) {
 		if q := queues[name]; q.Failures >= maxFailures || q.Failures == 0 && q.Error != "" { // the second: a mail has missed a recipient
 			found = append(found, api.Problem{
 				Kind: api.KindNotify, Name: name, Code: api.ProblemNotifyFailed, Why: "notifications do not reach this target: " + q.Error,
-				Do: fmt.Sprintf("fix the cause and run `orch notify test %s`, or give another URL with `%s`", name, replaceCommand(name, targets[name])),
+				Do: fmt.Sprintf("fix the cause and run `orch notify test %s`, or give another URL with `%s`", shell.Word(name), replaceCommand(name, targets[name])),
 			})
 		}
 	}

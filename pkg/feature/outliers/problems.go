@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/loadbalancer"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/outlier"
@@ -125,7 +126,7 @@ func (e *ejected) evidence() string {
 }
 
 func (e *ejected) advice() string {
-	advice := fmt.Sprintf("`orch service logs %[1]s` may show why, and `orch restart %[1]s` replaces the task", e.name)
+	advice := fmt.Sprintf("`orch service logs %[1]s` may show why, and `orch restart %[1]s` replaces the task", shell.Word(e.name))
 	switch {
 	case e.Charge.Fault != loadbalancer.Hangs || slices.Contains(e.by, e.node):
 		return advice

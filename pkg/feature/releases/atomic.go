@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/feature"
@@ -90,7 +91,7 @@ func (s stored) makeReturn(in change.Input) (*change.Plan, error) {
 	}
 	plan, err := s.returnTo(in, target)
 	if err != nil {
-		return nil, fmt.Errorf("%w; when that is fixed, run `orch stack rollback --to %d %s`", err, target, stack)
+		return nil, fmt.Errorf("%w; when that is fixed, run `orch stack rollback --to %d %s`", err, target, shell.Word(stack))
 	}
 	return plan, nil
 }

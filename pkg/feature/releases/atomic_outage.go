@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/orchestrator"
 	"github.com/orch-dev/orch/pkg/progress"
@@ -39,7 +40,7 @@ func (s stored) blamesOutage(v *progress.View, report *progress.Report) (why str
 func (s stored) outageBehind(v *progress.View, svc *api.Service) string {
 	// No old task could have shared these errors. Only an explicit fail_on_errors lets them undo a release.
 	if svc.PausedByErrors() && svc.Update.Verdict.Unpaired && !svc.Spec.FailOnErrors {
-		return fmt.Sprintf("an outage may be why %s fails its clients; if the release is the cause, run `orch stack rollback %s`", svc.Spec.Name, s.stack())
+		return fmt.Sprintf("an outage may be why %s fails its clients; if the release is the cause, run `orch stack rollback %s`", svc.Spec.Name, shell.Word(s.stack()))
 	}
 	if orchestrator.Begun(svc, v.Tasks(svc)) {
 		return ""

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/find"
@@ -99,14 +100,14 @@ func checkNetworkMode(release int, service string, mode api.NetworkMode, isGuard
 func (t *today) checkObjects(r *api.Release, networks []api.NetworkSpec, files []version) error {
 	for _, n := range networks {
 		if n.External && t.snap.NetworkByName(n.Name) == nil {
-			return api.Errorf(api.CodeNotFound, "release %[1]d needs the network %[2]s, which was removed: create it again with `orch network create %[2]s`", r.Number, n.Name)
+			return api.Errorf(api.CodeNotFound, "release %[1]d needs the network %[2]s, which was removed: create it again with `orch network create %[3]s`", r.Number, n.Name, shell.Operand(n.Name))
 		}
 	}
 	for _, v := range files {
 		present := t.snap.FileByName(v.Class, v.Name)
 		switch {
 		case present == nil && (!t.isRestorable(r.Stack, v) || t.isInRoute(v)):
-			return api.Errorf(api.CodeNotFound, "release %[1]d needs the %[2]s %[3]s, which was removed: create it again with `orch %[2]s create %[3]s FILE`", r.Number, v.Class, v.Name)
+			return api.Errorf(api.CodeNotFound, "release %[1]d needs the %[2]s %[3]s, which was removed: create it again with `orch %[2]s create %[3]s FILE`", r.Number, v.Class, shell.Word(v.Name))
 		case present != nil && !v.External && present.Stack != "" && present.Stack != r.Stack:
 			return api.Errorf(api.CodeConflict, "release %d needs the %s %s, whose name now belongs to stack %s", r.Number, v.Class, v.Name, present.Stack)
 		}

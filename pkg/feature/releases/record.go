@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/find"
@@ -300,7 +301,7 @@ func noteRejected(p *change.Plan, h history, r *api.Release) {
 	}
 	still := "the rejected version still runs in " + strings.Join(others, ", ")
 	r.Message = cmp.Or(r.Message, shortened(still))
-	p.Warn("%s: `orch stack rollback --to %d %s` returns the whole stack", still, number, r.Stack)
+	p.Warn("%s: `orch stack rollback --to %d %s` returns the whole stack", still, number, shell.Word(r.Stack))
 }
 
 // usedBy returns the networks and files of a stack's services. It leaves content.Services empty.

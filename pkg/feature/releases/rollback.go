@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/door/pastroutes"
@@ -95,7 +96,7 @@ func (h history) target(snap *api.Snapshot, req *api.RollBackStackRequest) (int,
 		lack = "each successful release before it has the same content, or was undone by a rollback"
 	}
 	return 0, api.Errorf(api.CodeConflict, "stack %[1]s is at the state of release %[2]d, and %[3]s: choose one with --to (see `orch stack history %[1]s`)",
-		req.Stack, present, lack)
+		shell.Word(req.Stack), present, lack)
 }
 
 func (b *rollback) warn(format string, args ...any) {

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/find"
@@ -252,7 +253,7 @@ func (h history) index(number int) (int, error) {
 	at := slices.IndexFunc(h, func(s stored) bool { return s.number() == number })
 	if at < 0 {
 		return 0, api.Errorf(api.CodeNotFound, "stack %[1]s has no release %[2]d: it has the releases %[3]d to %[4]d (see `orch stack history %[1]s`)",
-			h[0].Labels[labelStack], number, h[0].number(), h.last().number())
+			shell.Word(h[0].Labels[labelStack]), number, h[0].number(), h.last().number())
 	}
 	return at, nil
 }

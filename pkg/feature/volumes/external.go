@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -50,7 +51,7 @@ func judgeExternals(snap *api.Snapshot, externals []externalVolume, made map[api
 			continue
 		}
 		problems = append(problems, fmt.Sprintf("volume %s is external, but no node has it: correct its name (see `orch volume ls`). "+
-			"For a new, empty volume, remove `external: true`, or run `docker volume create %s` on a node", v.source, slices.Min(v.names)))
+			"For a new, empty volume, remove `external: true`, or run `docker volume create %s` on a node", v.source, shell.Word(slices.Min(v.names))))
 	}
 	return problems
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/volume"
 )
@@ -24,7 +25,7 @@ func whyStuck(snap *api.Snapshot, v *api.VolumeImport) (why, do string) {
 	switch {
 	case !volume.IsReady(snap, v.Node):
 		return fmt.Sprintf("%v waits for that node, which is not available", v),
-			fmt.Sprintf("bring the node back, and orch goes on. Or start empty with `orch volume forget %s`. Or %s", v.Volume, v.WayBack())
+			fmt.Sprintf("bring the node back, and orch goes on. Or start empty with `orch volume forget %s`. Or %s", shell.Word(v.Volume), v.WayBack())
 	case v.Failure != "":
 		return fmt.Sprintf("%v has failed: %s", v, v.Failure), "fix that, and orch tries again. Or " + v.WayBack()
 	}

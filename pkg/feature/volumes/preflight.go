@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/find"
@@ -132,7 +133,7 @@ func judgeVolumes(snap *api.Snapshot, stack string, uses []volumeUse, made map[a
 		slices.Sort(nodes[d])
 		slices.Sort(names[d])
 		problems = append(problems, fmt.Sprintf("volume %s exists on %s with other options, which cannot change: %s. Choose another volume name in the file. Or remove the services that use the volume, and then remove it there%s: docker volume rm %s",
-			d.volume, strings.Join(nodes[d], ", "), d.how, d.data, strings.Join(slices.Compact(names[d]), " ")))
+			d.volume, strings.Join(nodes[d], ", "), d.how, d.data, shell.Words(slices.Compact(names[d]))))
 	}
 	slices.Sort(problems)
 	return problems

@@ -10,6 +10,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/doctorcmd"
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/doctor"
 )
@@ -43,7 +44,7 @@ func NewInitCommand(c *cli.Daemon) *cobra.Command {
 			if res.WhyPool != "" {
 				fmt.Fprintf(out, "Tasks get addresses from %s, because the default %s may overlap with %s.\n\n", res.Pool, api.DefaultPool, res.WhyPool)
 			}
-			fmt.Fprintf(out, joinHelp, api.RoleWorker, res.Tokens.Worker)
+			fmt.Fprintf(out, joinHelp, api.RoleWorker, shell.Word(res.Tokens.Worker))
 			fmt.Fprintln(out, "To add a manager, run `orch join-token manager` here and follow its instructions.")
 			if res.UnlockKey != "" {
 				fmt.Fprintln(out)

@@ -8,6 +8,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/doctorcmd"
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/doctor"
 	"github.com/orch-dev/orch/pkg/input"
@@ -85,7 +86,7 @@ that role: keep it like a password, and rotate it if others may have seen it.`,
 				fmt.Fprintln(cmd.OutOrStdout(), token)
 				return nil
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), joinHelp, role, token)
+			fmt.Fprintf(cmd.OutOrStdout(), joinHelp, role, shell.Word(token))
 			return nil
 		},
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/contexts"
 	"github.com/orch-dev/orch/cmd/orch/internal/remote"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/input"
 )
 
@@ -58,7 +59,7 @@ On a machine without a daemon, the first context becomes the current one.`,
 				return err
 			}
 			if _, err := os.Stat(store.File(name)); !errors.Is(err, os.ErrNotExist) {
-				return fmt.Errorf("context %s exists: remove it with `orch context rm %s`", name, name)
+				return fmt.Errorf("context %s exists: remove it with `orch context rm %s`", name, shell.Word(name))
 			}
 			if err := f.create(cmd, store, args); err != nil {
 				return err
@@ -81,7 +82,7 @@ func selectIfOnly(cmd *cobra.Command, c *cli.Daemon, store *contexts.Store, name
 		return err
 	}
 	if len(names) > 1 || c.IsInstalled() {
-		fmt.Fprintf(cmd.OutOrStdout(), "To use it for all commands, run `orch context use %s`; for one command, `orch --context %s ...`.\n", name, name)
+		fmt.Fprintf(cmd.OutOrStdout(), "To use it for all commands, run `orch context use %s`; for one command, `orch --context %s ...`.\n", shell.Word(name), shell.Word(name))
 		return nil
 	}
 	if err := store.Use(name); err != nil {

@@ -8,14 +8,13 @@ import (
 	"os"
 	"os/exec"
 	"path"
-	"regexp"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/contexts"
-	"github.com/orch-dev/orch/cmd/orch/internal/remote"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -40,7 +39,7 @@ its ssh user must be allowed to use Docker there.`,
 			if create {
 				return createDockerContext(cmd, name, host)
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "docker context create %s --docker %s\n", name, shellWord("host="+host))
+			fmt.Fprintf(cmd.OutOrStdout(), "docker context create %s --docker %s\n", shell.Word(name), shell.Word("host="+host))
 			return nil
 		},
 	}
@@ -78,7 +77,7 @@ func dockerContextOf(cmd *cobra.Command, c *cli.Daemon, args []string) (name, ho
 			return "orch-" + name, sshURL(access.SSH[addr.Addr().String()]) + api.DockerSocketPath, nil
 		}
 	}
-	return "", "", fmt.Errorf("docker reaches a cluster only through ssh to a manager, and context %s has no such login: add one with `orch context update %s --ssh USER@MANAGER`", name, name)
+	return "", "", fmt.Errorf("docker reaches a cluster only through ssh to a manager, and context %s has no such login: add one with `orch context update %s --ssh USER@MANAGER`", name, shell.Word(name))
 }
 
 // sshURL returns a destination of ssh as a URL.
@@ -92,15 +91,6 @@ func sshURL(destination string) string {
 	return "ssh://" + destination
 }
 
-var plainWord = regexp.MustCompile(`^[\w@:/=.-]+$`)
-
-func shellWord(text string) string {
-	if plainWord.MatchString(text) {
-		return text
-	}
-	return remote.Quote(text)
-}
-
 // createDockerContext runs the user's docker command, which owns the format of its contexts.
 func createDockerContext(cmd *cobra.Command, name, host string) error {
 	docker, err := exec.LookPath("docker")
@@ -112,8 +102,8 @@ func createDockerContext(cmd *cobra.Command, name, host string) error {
 		verb = "update"
 	}
 	if out, err := exec.CommandContext(cmd.Context(), docker, "context", verb, name, "--docker", "host="+host).CombinedOutput(); err != nil {
-		return fmt.Errorf("docker context %s %s: %w: %s", verb, name, err, strings.TrimSpace(string(out)))
+		return fmt.Errorf("docker context %s %s: %w: %s", shell.Word(verb), shell.Word(name), err, strings.TrimSpace(string(out)))
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "The docker context %s has the host %s.\nTo use it for all commands, run `docker context use %s`; for one command, `docker --context %s ...`.\n", name, host, name, name)
+	fmt.Fprintf(cmd.OutOrStdout(), "The docker context %s has the host %s.\nTo use it for all commands, run `docker context use %s`; for one command, `docker --context %s ...`.\n", name, host, shell.Word(name), shell.Word(name))
 	return nil
 }

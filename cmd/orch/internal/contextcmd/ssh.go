@@ -13,6 +13,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/contexts"
 	"github.com/orch-dev/orch/cmd/orch/internal/remote"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -39,10 +40,12 @@ func addAdmin(ctx context.Context, hosts []*remote.Host, name string) (_ *contex
 	}
 	var failures []error
 	for _, h := range hosts {
-		out, err := h.Run(ctx, "orch --context default user add "+name+" --role admin --output -", nil)
+		out, err := h.Run(ctx, "orch --context default user add "+shell.Word(name)+" --role admin --output -", nil)
 		if err == nil {
 			r, err := contexts.ParseAccess([]byte(out), "the output of "+h.String())
-			return r, func() { _, _ = h.Run(context.WithoutCancel(ctx), "orch --context default user rm "+name, nil) }, err
+			return r, func() {
+				_, _ = h.Run(context.WithoutCancel(ctx), "orch --context default user rm "+shell.Word(name), nil)
+			}, err
 		}
 		failures = append(failures, err)
 	}

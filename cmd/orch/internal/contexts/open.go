@@ -11,6 +11,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/pki"
 	"github.com/orch-dev/orch/pkg/rpc"
@@ -136,7 +137,7 @@ func (o *Opened) ForgetSSH(addr netip.Addr) error {
 	case !isUsed:
 		return nil
 	case len(o.Access.SSH) == 1:
-		return fmt.Errorf("the context %s connects only through %s: name the remaining machines with `orch context update %[1]s --ssh DESTINATION...`", o.Name, destination)
+		return fmt.Errorf("the context %s connects only through %s: name the remaining machines with `orch context update %[1]s --ssh DESTINATION...`", shell.Word(o.Name), destination)
 	}
 	return o.update(func(r *Access) { delete(r.SSH, addr.String()) })
 }
@@ -204,9 +205,9 @@ func (c *Store) Open(name string) (*Opened, error) {
 		return nil, err
 	}
 	o.contexts = c
-	o.Client.Advice = fmt.Sprintf("no manager of context %s responds; if the managers have other addresses now, name one with `orch context update %s --manager HOST`", name, name)
+	o.Client.Advice = fmt.Sprintf("no manager of context %s responds; if the managers have other addresses now, name one with `orch context update %s --manager HOST`", name, shell.Word(name))
 	if o.tunnel != nil {
-		o.Client.Advice = fmt.Sprintf("no manager of context %s responds through ssh; if the machines have other addresses now, name them with `orch context update %s --ssh DESTINATION...`", name, name)
+		o.Client.Advice = fmt.Sprintf("no manager of context %s responds through ssh; if the machines have other addresses now, name them with `orch context update %s --ssh DESTINATION...`", name, shell.Word(name))
 	}
 	return o, nil
 }

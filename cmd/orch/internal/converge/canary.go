@@ -5,6 +5,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -25,8 +26,8 @@ func (g Goal) printCanary(out io.Writer, s *api.ServiceStatus) {
 	}
 	fmt.Fprintf(out, "%[1]s: the canary gets %[2]v; the other tasks run the old version\n"+
 		"  update them now:   orch service promote %[1]s\n"+
-		"  remove the canary: orch service rollback %[1]s\n", s.Name, s.Canary.Canary)
+		"  remove the canary: orch service rollback %[1]s\n", shell.Word(s.Name), s.Canary.Canary)
 	if g.hasChanged(s.Name) && g.hasChangedOthers(s.Name) {
-		fmt.Fprintf(out, "  also roll back the other services: orch stack rollback %s\n", g.Stack)
+		fmt.Fprintf(out, "  also roll back the other services: orch stack rollback %s\n", shell.Word(g.Stack))
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/cliflag"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -82,9 +83,9 @@ func (g Goal) name() string {
 // hint is the command that shows the goal's tasks.
 func (g Goal) hint() string {
 	if g.Stack == "" {
-		return "orch service ps " + g.names()[0]
+		return "orch service ps " + shell.Word(g.names()[0])
 	}
-	return "orch stack ps " + g.Stack
+	return "orch stack ps " + shell.Word(g.Stack)
 }
 
 // Await shows progress until all services of the goal run. It fails as soon as further waiting

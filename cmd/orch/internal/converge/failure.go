@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 )
@@ -46,17 +47,17 @@ func (g Goal) wordsFor(part api.OutcomePart, status *api.StackStatus) string {
 	case api.CauseMigration:
 		return fmt.Sprintf("%s failed: %s\n(%s)", name, why, afterMigration(part, status))
 	case api.CauseGaveUp:
-		return doesNotRun(status, "its restart policy allows no further attempt; `orch restart "+name+"` tries again")
+		return doesNotRun(status, "its restart policy allows no further attempt; `orch restart "+shell.Word(name)+"` tries again")
 	case api.CauseCrashes:
-		return doesNotRun(status, "the cluster keeps retrying; see `orch service ps "+firstWith(api.CauseCrashes, status)+"`")
+		return doesNotRun(status, "the cluster keeps retrying; see `orch service ps "+shell.Word(firstWith(api.CauseCrashes, status))+"`")
 	case api.CauseNoNode:
 		return doesNotRun(status, "it starts as soon as a node is suitable")
 	case api.CauseKept:
 		return fmt.Sprintf("%s: %s\n(it is replaced as soon as a node is suitable)", name, why)
 	case api.CauseSingleton:
-		return fmt.Sprintf("%s: %s: %s\n(see `orch why %[1]s`)", name, running(*s), why)
+		return fmt.Sprintf("%s: %s: %s\n(see `orch why %[1]s`)", shell.Word(name), running(*s), why)
 	case api.CauseOverdue:
-		return fmt.Sprintf("%s: %s\n(the cluster keeps waiting; see `orch why %[1]s`)", name, why)
+		return fmt.Sprintf("%s: %s\n(the cluster keeps waiting; see `orch why %[1]s`)", shell.Word(name), why)
 	case api.CauseUseless:
 		return fmt.Sprintf("%s: %s\n(%s)", name, why, part.Do)
 	default:
@@ -107,7 +108,7 @@ func (g Goal) paused(s *api.ServiceStatus) string {
 	why := indented(s.Update.Message)
 	if s.Update.IsRollback() {
 		return fmt.Sprintf("the rollback is paused: %s\n(%d of %d tasks run the previous spec; continue with `orch service resume %s`)",
-			why, s.UpToDate, s.Desired, s.Name)
+			why, s.UpToDate, s.Desired, shell.Word(s.Name))
 	}
 	retries := ""
 	if s.Failures > 0 && !s.GaveUp && s.Running < s.Desired {
@@ -118,21 +119,21 @@ func (g Goal) paused(s *api.ServiceStatus) string {
 		revert = " once the cause is gone"
 	}
 	return fmt.Sprintf("the update is paused: %s\n(%d of %d tasks run the new spec; %scontinue with `orch service resume %s`%s)",
-		why, s.UpToDate, s.Desired, retries, s.Name, revert)
+		why, s.UpToDate, s.Desired, retries, shell.Word(s.Name), revert)
 }
 
 // revert returns the command that undoes a failed change. A deploy that has changed further services goes back as a whole.
 func (g Goal) revert(failed *api.ServiceStatus) string {
 	if failed.SpecVersion == g.Index && g.hasChangedOthers(failed.Name) {
-		return "orch stack rollback " + g.Stack
+		return "orch stack rollback " + shell.Word(g.Stack)
 	}
-	return "orch service rollback " + failed.Name
+	return "orch service rollback " + shell.Word(failed.Name)
 }
 
 // afterRollback says how a service stands whose update was rolled back.
 func afterRollback(s *api.ServiceStatus) string {
 	if s.UpToDate < s.Running || s.Failures > 0 {
-		return fmt.Sprintf("%d of %d tasks run the previous spec; see `orch why %s`", s.UpToDate, s.Desired, s.Name)
+		return fmt.Sprintf("%d of %d tasks run the previous spec; see `orch why %s`", s.UpToDate, s.Desired, shell.Word(s.Name))
 	}
 	return "all tasks run the previous spec"
 }
@@ -151,7 +152,7 @@ func (g Goal) notRolledBack(status *api.StackStatus) string {
 	}
 	advice := ", see `orch service rollback`"
 	if g.Deploy {
-		advice += "; `orch stack rollback " + g.Stack + "` returns the whole stack"
+		advice += "; `orch stack rollback " + shell.Word(g.Stack) + "` returns the whole stack"
 	}
 	return "; not rolled back with it: " + strings.Join(others, ", ") + advice
 }
@@ -166,16 +167,16 @@ func afterReturn(status *api.StackStatus) (lines string) {
 
 // afterMigration says what becomes of a failed migration, and of the services that wait for it.
 func afterMigration(part api.OutcomePart, status *api.StackStatus) string {
-	advice := fmt.Sprintf("%s is not repeated: to run it again, deploy again or use `orch restart %[1]s`", part.Service)
+	advice := fmt.Sprintf("%s is not repeated: to run it again, deploy again or use `orch restart %[1]s`", shell.Word(part.Service))
 	for _, s := range status.Services {
 		switch {
 		case s.Converged || !slices.Contains(part.Awaiting, s.Name):
 		case !s.Update.Running() && !s.Update.Paused():
 			advice += "\n" + s.Name + " waits for it"
 		case s.Update.IsRollback():
-			advice += fmt.Sprintf("\n%s does not wait for it, and its rollback goes on: see `orch service ps %[1]s`", s.Name)
+			advice += fmt.Sprintf("\n%s does not wait for it, and its rollback goes on: see `orch service ps %[1]s`", shell.Word(s.Name))
 		default:
-			advice += fmt.Sprintf("\n%s waits for it and keeps its old version; `orch service rollback %[1]s` ends that update", s.Name)
+			advice += fmt.Sprintf("\n%s waits for it and keeps its old version; `orch service rollback %[1]s` ends that update", shell.Word(s.Name))
 		}
 	}
 	return advice

@@ -3,6 +3,7 @@ package converge
 import (
 	"fmt"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -19,7 +20,7 @@ func (w *stackWatch) newWarnings(status *api.StackStatus) (warnings []string) {
 	}
 	for _, s := range status.Services {
 		if w.hasVerdict(s) {
-			text := fmt.Sprintf("service %[1]s: %[2]s; `orch service rollback %[1]s` returns to the old version", s.Name, s.Update.Verdict.Why)
+			text := fmt.Sprintf("service %[1]s: %[2]s; `orch service rollback %[1]s` returns to the old version", shell.Word(s.Name), s.Update.Verdict.Why)
 			warn(text, text)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
 	"github.com/orch-dev/orch/cmd/orch/internal/migrate/planner"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/docker/images"
@@ -81,7 +82,7 @@ func (m *migration) checkReferences(s *planner.Service) error {
 	for _, at := range s.Slots() {
 		res, err := m.manager.NodeInspect(m.ctx(), at.SwarmNode, client.NodeInspectOptions{})
 		if n := res.Node; err == nil && (n.Spec.Availability != swarm.NodeAvailabilityActive || n.Status.State != swarm.NodeStateReady) {
-			err = fmt.Errorf("its data is on %s, which gets no tasks there: run `docker node update --availability active %s`", at.Hostname, n.ID)
+			err = fmt.Errorf("its data is on %s, which gets no tasks there: run `docker node update --availability active %s`", at.Hostname, shell.Word(n.ID))
 		}
 		if s.HasData {
 			errs = append(errs, err)
@@ -117,7 +118,7 @@ func (m *migration) giveBack(r *record) error {
 		err = m.restore(r)
 	}
 	if err != nil {
-		err = fmt.Errorf("the return to Swarm is not complete: %w. To continue: orch migrate --back --dir %s %s", err, m.dir, strings.Join(r.Names(), " "))
+		err = fmt.Errorf("the return to Swarm is not complete: %w. To continue: orch migrate --back --dir %s %s", err, shell.Word(m.dir), shell.Words(r.Names()))
 		return errors.Join(err, m.checkPlaces())
 	}
 	m.say("%s: back in Swarm", names(r))

@@ -20,6 +20,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
 	"github.com/orch-dev/orch/cmd/orch/internal/migrate/planner"
 	"github.com/orch-dev/orch/cmd/orch/internal/retry"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/docker/images"
 )
@@ -187,7 +188,7 @@ func (m *migration) show(stacks []string) error {
 		if len(move.Refusals) > 0 {
 			refused = append(refused, group.Stacks...)
 		} else {
-			m.say("  To move: orch migrate %s", strings.Join(group.Stacks, " "))
+			m.say("  To move: orch migrate %s", shell.Words(group.Stacks))
 		}
 	}
 	if len(refused) > 0 {
@@ -205,7 +206,7 @@ func (m *migration) together(named, stacks []string) error {
 	if m.back {
 		command += "--back "
 	}
-	return fmt.Errorf("nothing was moved: name exactly the stacks that move together: %s%s", command, strings.Join(stacks, " "))
+	return fmt.Errorf("nothing was moved: name exactly the stacks that move together: %s%s", command, shell.Words(stacks))
 }
 
 func (m *migration) ctx() context.Context { return m.cmd.Context() }

@@ -16,6 +16,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/converge"
 	"github.com/orch-dev/orch/cmd/orch/internal/migrate/planner"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
@@ -141,7 +142,7 @@ func (m *migration) handOver(r *record) error {
 	}
 	if err == nil {
 		for _, stack := range r.Stacks {
-			m.say("%s runs in orch. To change it: orch deploy -c %s", stack.Name, filepath.Join(m.dir, stack.FileName()))
+			m.say("%s runs in orch. To change it: orch deploy -c %s", stack.Name, shell.Word(filepath.Join(m.dir, stack.FileName())))
 		}
 		err := r.save(moved)
 		for _, warning := range m.firewallWarnings(r.Services()) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -102,7 +103,7 @@ func explainNoPlan(err error, nodes []string) error {
 		return fmt.Errorf("%w\nIf the managers have no quorum without %s:\n"+
 			"  1. Keep %[2]s off the network.\n"+
 			"  2. Run `orch cluster recover --await-volumes` on a manager that is left.\n"+
-			"  3. Run `orch node rm --compromised %[2]s` there", err, strings.Join(nodes, " "))
+			"  3. Run `orch node rm --compromised %[2]s` there", err, shell.Words(nodes))
 	}
 	return err
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/retry"
 	"github.com/orch-dev/orch/cmd/orch/internal/riskcmd"
 	"github.com/orch-dev/orch/cmd/orch/internal/volumecmd"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 )
@@ -148,7 +149,7 @@ func (d *drain) evacuate(cmd *cobra.Command, c *cli.Daemon, all *api.PlanRequest
 // suggestMove adds a warning that names --move-volumes if tasks would wait for their volumes.
 func (d *drain) suggestMove(plan *api.Plan, nodes []string) {
 	if !d.moveVolumes && slices.ContainsFunc(plan.Waiting, api.WaitingTask.AwaitsNamedVolume) {
-		plan.Warnings = append(plan.Warnings, fmt.Sprintf("to move the volumes with their tasks, use `orch node drain --move-volumes %s`", strings.Join(nodes, " ")))
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf("to move the volumes with their tasks, use `orch node drain --move-volumes %s`", shell.Words(nodes)))
 	}
 }
 
@@ -185,7 +186,7 @@ func downUntil(plan *api.Plan) string {
 		if !w.AwaitsNamedVolume() {
 			what = "data in"
 		}
-		lines = append(lines, fmt.Sprintf("%s is down until `orch node activate %s`: its %s %s is only there", name, w.Node, what, w.Volume))
+		lines = append(lines, fmt.Sprintf("%s is down until `orch node activate %s`: its %s %s is only there", name, shell.Word(w.Node), what, w.Volume))
 	}
 	return strings.Join(slices.Compact(lines), "\n")
 }
@@ -236,7 +237,7 @@ func (w *drainWatch) poll() (line string, done bool, _ error) {
 		}
 	}
 	if err := drain.Failure(waited); err != nil {
-		return "", false, fmt.Errorf("the drain of %s is not complete: %w\n(keep the node; `orch node activate %[1]s` lets it run tasks again)", w.node, err)
+		return "", false, fmt.Errorf("the drain of %s is not complete: %w\n(keep the node; `orch node activate %[1]s` lets it run tasks again)", shell.Word(w.node), err)
 	}
 	if drain.IsComplete() {
 		return w.finish(node, drain, tasks)
@@ -329,7 +330,7 @@ func awaitAddresses(cmd *cobra.Command, c *cli.Daemon) error {
 func drainProgress(node string, left []string, waited time.Duration) string {
 	line := fmt.Sprintf("%s: %s left, %s", node, overview.Counted(len(left), "task"), humanize.Some(left))
 	if waited > api.NoNodePatience {
-		line += fmt.Sprintf(" (see `orch why %s`)", left[0])
+		line += fmt.Sprintf(" (see `orch why %s`)", shell.Word(left[0]))
 	}
 	return line
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/plans"
 	"github.com/orch-dev/orch/cmd/orch/internal/volumecmd"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
@@ -46,7 +47,7 @@ func defineRetire(cmd *cobra.Command, c *cli.Daemon) {
 			return err
 		}
 		if err := r.run(); err != nil {
-			return fmt.Errorf("%w\nTo go on, run `orch node rm --drain %s` again", err, r.ref)
+			return fmt.Errorf("%w\nTo go on, run `orch node rm --drain %s` again", err, shell.Word(r.ref))
 		}
 		return nil
 	}
@@ -107,7 +108,7 @@ func chooseSuccessor(leaving *api.NodeEntry, all []api.NodeEntry) (*api.NodeEntr
 	}
 	for _, n := range all {
 		if n.Role == api.RoleManager && n.State != api.NodeReady {
-			return nil, fmt.Errorf("the manager %s is %s: first bring it back, or run `orch node rm %[1]s`", n.Hostname, n.State)
+			return nil, fmt.Errorf("the manager %s is %s: first bring it back, or run `orch node rm %[1]s`", shell.Word(n.Hostname), n.State)
 		}
 	}
 	managers := len(managerIDs(all))
@@ -122,7 +123,7 @@ func chooseSuccessor(leaving *api.NodeEntry, all []api.NodeEntry) (*api.NodeEntr
 		return nil, fmt.Errorf("%s is the only manager, and no ready, active worker can take its place: first add a machine with `orch node add`", leaving.Hostname)
 	}
 	return nil, fmt.Errorf("%s is one of %d managers, and no ready, active worker can take its place: first add a machine with `orch node add`. "+
-		"To go on with fewer managers, run `orch node demote %[1]s`", leaving.Hostname, managers)
+		"To go on with fewer managers, run `orch node demote %[1]s`", shell.Word(leaving.Hostname), managers)
 }
 
 // checkDrain refuses a node with a volume, a mirror or a task that cannot move. It keeps the plan and the moves.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -116,7 +117,7 @@ func managerIDs(nodes []api.NodeEntry) (ids []api.NodeID) {
 
 // roleUndone is the error of a command whose node has its earlier role again.
 func roleUndone(n *api.Node, command string) error {
-	return fmt.Errorf("%s is a %s again, because another command has changed it: keep that role, or run `orch node %s %[1]s`", n.Hostname, n.Role, command)
+	return fmt.Errorf("%s is a %s again, because another command has changed it: keep that role, or run `orch node %s %[1]s`", n.Hostname, n.Role, shell.Word(command))
 }
 
 // demotedItself reports progress when the daemon refuses to list nodes because it was demoted

@@ -9,6 +9,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/terminal"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -64,7 +65,7 @@ func newAddCommand(c *cli.Daemon) *cobra.Command {
 				return err
 			}
 			cli.PrintWarnings(cmd, res.Warnings)
-			fmt.Fprintf(cmd.OutOrStdout(), "Added target %s (%s: %s). `orch notify test %[1]s` tries it.\n", res.Name, res.Type, sends(&res.NotifyEntry))
+			fmt.Fprintf(cmd.OutOrStdout(), "Added target %s (%s: %s). `orch notify test %[1]s` tries it.\n", shell.Word(res.Name), res.Type, sends(&res.NotifyEntry))
 			return nil
 		},
 	}

@@ -27,7 +27,7 @@ import (
 
 const repositoryRoot = "../../../.."
 
-func shell(t *testing.T, script string, input []byte) []byte {
+func runScript(t *testing.T, script string, input []byte) []byte {
 	t.Helper()
 	var stderr bytes.Buffer
 	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
@@ -44,7 +44,7 @@ func shell(t *testing.T, script string, input []byte) []byte {
 func enterClone(t *testing.T) string {
 	need.Program(t, "git")
 	dir := t.TempDir()
-	commit := shell(t, `cd `+repositoryRoot+`; cp -r packaging docs examples LICENSE README.md CHANGELOG.md CONTRIBUTING.md `+dir+`; cd `+dir+`
+	commit := runScript(t, `cd `+repositoryRoot+`; cp -r packaging docs examples LICENSE README.md CHANGELOG.md CONTRIBUTING.md `+dir+`; cd `+dir+`
 		mkdir -p cmd/orch
 		echo TOKEN=secret >examples/address-hooks/.env
 		echo 'module example.com/orch' >go.mod
@@ -61,7 +61,7 @@ func enterClone(t *testing.T) string {
 func onlyPrograms(t *testing.T, names ...string) string {
 	dir := t.TempDir()
 	for _, name := range names {
-		shell(t, "ln -s $(command -v "+name+") "+dir, nil)
+		runScript(t, "ln -s $(command -v "+name+") "+dir, nil)
 	}
 	return dir
 }
@@ -109,10 +109,10 @@ func TestBuildInClone(t *testing.T) {
 	t.Setenv("PATH", allPrograms)
 
 	want := "Version: 0.9+20260102030405." + commit + "\nArchitecture: arm64\n"
-	if got := string(shell(t, "dpkg-deb -f /dev/stdin Version Architecture", deb)); got != want {
+	if got := string(runScript(t, "dpkg-deb -f /dev/stdin Version Architecture", deb)); got != want {
 		t.Errorf("the .deb has\n%swant\n%s", got, want)
 	}
-	modes, program := unpack(t, bytes.NewReader(shell(t, "dpkg-deb --fsys-tarfile /dev/stdin", deb)))
+	modes, program := unpack(t, bytes.NewReader(runScript(t, "dpkg-deb --fsys-tarfile /dev/stdin", deb)))
 	for name, mode := range modes {
 		isProgram := name == "usr/bin/orch" || path.Ext(name) == ".sh"
 		if (!isProgram && mode != 0o644) || (isProgram && mode != 0o755) {
@@ -155,7 +155,7 @@ func TestNothingToBuildWith(t *testing.T) {
 		}
 	}
 	enterClone(t)
-	shell(t, `sed -i 's/$/\r/' ../packaging/nfpm.yaml`, nil)
+	runScript(t, `sed -i 's/$/\r/' ../packaging/nfpm.yaml`, nil)
 	s, err := Open(t.Context(), "", "0.3", io.Discard)
 	if err != nil {
 		t.Fatal(err)
@@ -223,7 +223,7 @@ func TestWorkflowSetsRepository(t *testing.T) {
 		`eval "make -n $(sed -n 's/.*run: make dist/dist/p' .github/workflows/release.yml)"`: variable + "https://forge.example/me/fork'",
 		"make -n dist": variable + "'",
 	} {
-		if got := string(shell(t, environment+script, nil)); !strings.Contains(got, want) || !strings.Contains(got, nfpm+`"`) {
+		if got := string(runScript(t, environment+script, nil)); !strings.Contains(got, want) || !strings.Contains(got, nfpm+`"`) {
 			t.Errorf("%s: want %s and %s in\n%s", script, want, nfpm, got)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/remote"
+	"github.com/orch-dev/orch/internal/shell"
 )
 
 // AptGet runs apt-get without questions. It waits for another installation, keeps changed configuration files, and
@@ -21,7 +22,7 @@ func Install(ctx context.Context, host *remote.Host, f *File) error {
 	if err != nil {
 		return err
 	}
-	return host.RunToEnd(ctx, "trap "+remote.Quote("rm -rf "+remote.Quote(dir))+" EXIT\n"+f.InstallScript(dir))
+	return host.RunToEnd(ctx, "trap "+shell.Quote("rm -rf "+shell.Quote(dir))+" EXIT\n"+f.InstallScript(dir))
 }
 
 // Upload copies a package into a new directory of a machine, which the caller must remove. A copy that breaks off
@@ -34,18 +35,18 @@ if ! { `+remote.CopyInput+` >"$dir"/%[1]s && echo %[2]s "$dir"/%[1]s | sha256sum
 	exit 1
 fi
 chmod 755 "$dir" # apt reads as a user of its own
-echo "$dir"`, remote.Quote(f.Name), checksum(f.Content)), bytes.NewReader(f.Content))
+echo "$dir"`, shell.Quote(f.Name), checksum(f.Content)), bytes.NewReader(f.Content))
 	return strings.TrimSpace(dir), err
 }
 
 // InstallScript returns the commands that install the package from the directory of Upload.
 func (f *File) InstallScript(dir string) string {
-	file := remote.Quote(dir + "/" + f.Name)
+	file := shell.Quote(dir + "/" + f.Name)
 	switch f.Format {
 	case Deb:
 		return AptGet + " install --reinstall --allow-downgrades --no-install-recommends " + file
 	case RPM: // the package has no signature, which rpm demands from Fedora 45 on
 		return "rpm --upgrade --nosignature --oldpackage --replacepkgs " + file
 	}
-	return fmt.Sprintf("tar -xzf %s -C %s --strip-components=1\nsh %[2]s/install.sh %[2]s/orch", file, remote.Quote(dir))
+	return fmt.Sprintf("tar -xzf %s -C %s --strip-components=1\nsh %[2]s/install.sh %[2]s/orch", file, shell.Quote(dir))
 }

@@ -59,7 +59,7 @@ func TestInstallManual(t *testing.T) {
 		cp -a /usr/local installed
 		sh packaging/uninstall.sh >/dev/null
 		find /usr/local -type f -o -name orch`
-	if wrong := shell(t, fakeOrch+"ln -s /bin/sh systemd; unshare --mount --pid --fork --mount-proc ./systemd -e", []byte(script)); len(wrong) > 0 {
+	if wrong := runScript(t, fakeOrch+"ln -s /bin/sh systemd; unshare --mount --pid --fork --mount-proc ./systemd -e", []byte(script)); len(wrong) > 0 {
 		t.Errorf("these files are missing, stale, unreadable or left behind:\n%s", wrong)
 	}
 	checkManual(t, "installed")

@@ -25,7 +25,7 @@ var relativeLink = regexp.MustCompile(`(?m)(?:\]\(|^\[[^\]]+\]: )([^):#\s]+)(?:[
 func extract(t *testing.T, script string, content []byte) string {
 	t.Helper()
 	dir := t.TempDir()
-	shell(t, "cd "+dir+"; "+script, content)
+	runScript(t, "cd "+dir+"; "+script, content)
 	return dir
 }
 
@@ -79,11 +79,11 @@ func checkManual(t *testing.T, prefix string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, file := range strings.Fields(string(shell(t, "git ls-files examples/shop", nil))) {
+	for _, file := range strings.Fields(string(runScript(t, "git ls-files examples/shop", nil))) {
 		checkInstalled(t, root, file)
 	}
 	hooks := filepath.Join(root, "examples", "address-hooks")
-	shell(t, "cd "+hooks+"; test -x hetzner-dns.sh; test ! -e .env", nil)
+	runScript(t, "cd "+hooks+"; test -x hetzner-dns.sh; test ! -e .env", nil)
 }
 
 // Each file of `make dist` has the manual, and its alerts link to the repository that publishes it.
@@ -93,20 +93,20 @@ func TestDist(t *testing.T) {
 	enterClone(t)
 	t.Chdir("..")
 	// The tests' machines have no zip, so tar stands in for it.
-	shell(t, `mkdir tools; printf '#!/bin/sh\ntar -czf "$2" "$3"\n' >tools/zip; chmod +x tools/zip packaging/share.sh`, nil)
+	runScript(t, `mkdir tools; printf '#!/bin/sh\ntar -czf "$2" "$3"\n' >tools/zip; chmod +x tools/zip packaging/share.sh`, nil)
 	sourceRules := readText(t, "packaging/prometheus/orch-rules.yml")
 	for repository, wantRules := range map[string]string{
 		"":   sourceRules,
 		fork: strings.ReplaceAll(sourceRules, "https://github.com/orch-dev/orch", fork),
 	} {
 		t.Setenv("RELEASE_REPOSITORY", repository)
-		shell(t, fakeOrch+`rm -rf dist
+		runScript(t, fakeOrch+`rm -rf dist
 			for dir in bin dist/linux-amd64 dist/darwin-arm64 dist/windows-amd64; do install -D fake $dir/orch; done
 			PATH=$PWD/tools:$PATH NFPM='go run `+nfpm+`' sh packaging/dist.sh
 			cd dist
 			dpkg-deb -x *.deb deb
 			for archive in *.tar.gz *.zip; do tar -xzf $archive; done`, nil)
-		prefixes := strings.Fields(string(shell(t, "ls -d dist/deb/usr dist/orch-*/", nil)))
+		prefixes := strings.Fields(string(runScript(t, "ls -d dist/deb/usr dist/orch-*/", nil)))
 		if len(prefixes) != 4 {
 			t.Fatalf("want a .deb and three archives, got %q", prefixes)
 		}
@@ -118,8 +118,8 @@ func TestDist(t *testing.T) {
 				t.Errorf("published at %q, the rules in %s (-want +got):\n%s", repository, dir, diff)
 			}
 		}
-		shell(t, `cd dist/deb; test -f ".$(sed -n 's/^Documentation=file://p' usr/lib/systemd/system/orch.service)"`, nil)
-		homepage := strings.TrimSpace(string(shell(t, "dpkg-deb -f dist/*.deb Homepage", nil)))
+		runScript(t, `cd dist/deb; test -f ".$(sed -n 's/^Documentation=file://p' usr/lib/systemd/system/orch.service)"`, nil)
+		homepage := strings.TrimSpace(string(runScript(t, "dpkg-deb -f dist/*.deb Homepage", nil)))
 		if homepage != repository {
 			t.Errorf("published at %q, the .deb has the home page %q", repository, homepage)
 		}

@@ -23,7 +23,7 @@ const modulePath = "github.com/orch-dev/orch"
 
 // publish writes the checkout's files as a version of the module into the directory of a proxy.
 func publish(t *testing.T, proxy, version string) {
-	files := strings.Fields(string(shell(t, "cd "+repositoryRoot+"; git ls-files --cached --others --exclude-standard", nil)))
+	files := strings.Fields(string(runScript(t, "cd "+repositoryRoot+"; git ls-files --cached --others --exclude-standard", nil)))
 	var packed bytes.Buffer
 	archive := zip.NewWriter(&packed)
 	others := slices.DeleteFunc(slices.Clone(files), func(name string) bool { return !strings.HasSuffix(name, "/go.mod") })
@@ -60,13 +60,13 @@ func publish(t *testing.T, proxy, version string) {
 func goInstall(t *testing.T, version string) string {
 	dir := t.TempDir()
 	publish(t, dir+"/proxy", version)
-	caches := strings.Fields(string(shell(t, "cd "+repositoryRoot+"; go mod download; go run "+nfpm+" --version >&2; go env GOMODCACHE GOCACHE", nil)))
+	caches := strings.Fields(string(runScript(t, "cd "+repositoryRoot+"; go mod download; go run "+nfpm+" --version >&2; go env GOMODCACHE GOCACHE", nil)))
 	t.Setenv("GOPROXY", "file://"+dir+"/proxy,file://"+caches[0]+"/cache/download")
 	t.Setenv("GOMODCACHE", dir+"/modules")
 	t.Setenv("GOCACHE", caches[1])
 	t.Setenv("GOSUMDB", "off")
 	t.Cleanup(func() { _ = exec.Command("chmod", "-R", "u+w", dir).Run() }) // or else the cache could not be removed
-	shell(t, "cd "+dir+"; GOBIN="+dir+" go install "+modulePath+"/cmd/orch@"+version, nil)
+	runScript(t, "cd "+dir+"; GOBIN="+dir+" go install "+modulePath+"/cmd/orch@"+version, nil)
 	return dir + "/orch"
 }
 
@@ -78,17 +78,17 @@ func TestGoInstall(t *testing.T) {
 	need.Program(t, "dpkg-deb")
 	const version = "v0.7.0-rc.1"
 	orch := goInstall(t, version)
-	own := string(shell(t, orch+" version", nil))
+	own := string(runScript(t, orch+" version", nil))
 	f := cmdtest.NewFakeCluster(t)
 	f.SetNode("0.6.0", true)
 	f.Write(t, "go.mod", "module example.com/shop\n")
 	says := func(command, want string) {
 		t.Helper()
-		if out := string(shell(t, command+" 2>&1 || true", nil)); !strings.Contains(out, want) {
+		if out := string(runScript(t, command+" 2>&1 || true", nil)); !strings.Contains(out, want) {
 			t.Errorf("%s does not say %q:\n%s", command, want, out)
 		}
 	}
-	shell(t, "rm -r dist", nil)
+	runScript(t, "rm -r dist", nil)
 	for _, command := range []string{orch + " cluster create --plan --network 192.0.2.0/24 root@new", orch + " cluster upgrade --plan root@n1"} {
 		says(command, "v0.7.0.rc.1")
 		says("PATH="+f.Dir+"/bin:"+onlyPrograms(t, "sed", "cut", "dirname", "date")+" "+command, "install Go (https://go.dev/dl/), or name packages with --package")
@@ -120,7 +120,7 @@ func checkModulePackages(t *testing.T, version string) {
 		}
 		content[format] = f.Content
 	}
-	modes, _ := unpack(t, bytes.NewReader(shell(t, "dpkg-deb --fsys-tarfile /dev/stdin", content[Deb])))
+	modes, _ := unpack(t, bytes.NewReader(runScript(t, "dpkg-deb --fsys-tarfile /dev/stdin", content[Deb])))
 	for name, mode := range modes {
 		isProgram := name == "usr/bin/orch" || path.Ext(name) == ".sh"
 		if (!isProgram && mode != 0o644) || (isProgram && mode != 0o755) {
@@ -131,7 +131,7 @@ func checkModulePackages(t *testing.T, version string) {
 		extract(t, "cat >orch.deb; dpkg-deb -R orch.deb root; test -x root/DEBIAN/postinst; test -z \"$(find root/* -type d ! -perm 755)\"", content[Deb]) + "/root/usr/bin/orch",
 		extract(t, "tar -xz; chmod +x orch/orch; sh orch/share.sh orch/orch share", content[Tar]) + "/orch/orch",
 	} {
-		if got := string(shell(t, program+" version", nil)); got != version {
+		if got := string(runScript(t, program+" version", nil)); got != version {
 			t.Errorf("a package has %q, want %q", got, version)
 		}
 	}

@@ -28,7 +28,7 @@ func buildOrch(t *testing.T, repository string) string {
 		t.Fatal(err)
 	}
 	program := filepath.Join(prefix, "bin", "orch")
-	shell(t, "cd "+repositoryRoot+"; MAKEFLAGS= make -s --eval 'program: ; $(GO) build $(BUILD_FLAGS) -o "+program+" ./cmd/orch' program RELEASE_REPOSITORY="+repository, nil)
+	runScript(t, "cd "+repositoryRoot+"; MAKEFLAGS= make -s --eval 'program: ; $(GO) build $(BUILD_FLAGS) -o "+program+" ./cmd/orch' program RELEASE_REPOSITORY="+repository, nil)
 	return program
 }
 
@@ -82,15 +82,15 @@ func TestNamedPages(t *testing.T) {
 
 			// A minimal system keeps only the copyright.
 			installed := filepath.Join(program, "../../share/doc/orch")
-			shell(t, "mkdir -p "+installed+"/docs; touch "+installed+"/copyright", nil)
+			runScript(t, "mkdir -p "+installed+"/docs; touch "+installed+"/copyright", nil)
 			checkDoctor(t, program, c.wantText, c.wantURL)
 
-			shell(t, "touch "+installed+"/docs/on-call.md", nil)
+			runScript(t, "touch "+installed+"/docs/on-call.md", nil)
 			checkDoctor(t, program, installed+"/"+inactiveSection, c.wantURL)
 			checkError(t, program, installed+"/"+inactiveSection)
 
 			unpacked := filepath.Join(program, "../share/doc/orch")
-			shell(t, "install -D /dev/null "+unpacked+"/docs/on-call.md", nil)
+			runScript(t, "install -D /dev/null "+unpacked+"/docs/on-call.md", nil)
 			checkDoctor(t, program, unpacked+"/"+inactiveSection, c.wantURL)
 		})
 	}

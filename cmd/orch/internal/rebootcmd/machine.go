@@ -9,6 +9,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/remote"
 	"github.com/orch-dev/orch/cmd/orch/internal/upgrade"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -113,12 +114,12 @@ func (m sshMachine) RunCommand(ctx context.Context, command string) error {
 		return err
 	}
 	return m.RunToEnd(ctx, unattended+fmt.Sprintf(`(umask 077; : >%s)
-sh -ec %s >>%[1]s 2>&1 || { status=$?; tail %[1]s; exit $status; }`, commandLog, remote.Quote(command)))
+sh -ec %s >>%[1]s 2>&1 || { status=$?; tail %[1]s; exit $status; }`, commandLog, shell.Quote(command)))
 }
 
 // Reboot waits for the command of an earlier run, and for an upgrade of orch: RunToEnd has them take turns.
 func (m sshMachine) Reboot(ctx context.Context, boot string) error {
-	err := m.RunToEnd(ctx, fmt.Sprintf(`[ "$(cat %s)" != %s ] || systemctl reboot`, bootIDFile, remote.Quote(boot)))
+	err := m.RunToEnd(ctx, fmt.Sprintf(`[ "$(cat %s)" != %s ] || systemctl reboot`, bootIDFile, shell.Quote(boot)))
 	m.Close()
 	const lastExitCode = 128 // a higher status means a signal
 	if failure, is := errors.AsType[*remote.ScriptError](err); errors.Is(err, remote.ErrBroken) || is && failure.Status > lastExitCode {

@@ -106,7 +106,7 @@ func startPipe(marker string, args []string) (*pipe, error) {
 		banner := readUntil(output, marker)
 		received, _ := io.Copy(far, output)
 		_ = ssh.Wait()
-		p.ended.Store(new(dialFailure(&shell{ssh: ssh, started: received > 0}, banner, stderr.String())))
+		p.ended.Store(new(dialFailure(&loginShell{ssh: ssh, started: received > 0}, banner, stderr.String())))
 		_ = far.Close()
 	}()
 	return p, nil
@@ -127,7 +127,7 @@ func readUntil(r *bufio.Reader, marker string) (text string) {
 var connectFailure = regexp.MustCompile(`(?:open failed: connect failed|/dev/tcp/\S+): ([^\r\n]+)`)
 
 // dialFailure explains why the ssh of a pipe has ended.
-func dialFailure(s *shell, stdout, stderr string) error {
+func dialFailure(s *loginShell, stdout, stderr string) error {
 	has := func(text string) bool { return strings.Contains(stderr, text) }
 	// A jump host fails with the same words, before the exchange of keys with the machine.
 	if atJumpHost := has("exchange_identification") || has("UNKNOWN port"); !s.started && !atJumpHost {
@@ -176,7 +176,7 @@ func (h *Host) Addresses(ctx context.Context) (addrs []netip.Addr, _ error) {
 	case ssh.ProcessState == nil:
 		return nil, fmt.Errorf("start ssh: %w; install OpenSSH's client", err)
 	case ssh.ProcessState.ExitCode() == 255 || ctx.Err() != nil:
-		return nil, fmt.Errorf("%s: %w", h, (&shell{ssh: ssh}).failure(ctx, "", stderr.String()))
+		return nil, fmt.Errorf("%s: %w", h, (&loginShell{ssh: ssh}).failure(ctx, "", stderr.String()))
 	}
 	for _, m := range inet.FindAllSubmatch(out, -1) {
 		if addr, err := netip.ParseAddr(string(m[1])); err == nil {

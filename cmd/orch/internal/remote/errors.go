@@ -29,7 +29,7 @@ func (e *ScriptError) Error() string {
 }
 
 // failure explains why ssh has ended, from its output. ssh has the same exit status for all its own errors.
-func (s *shell) failure(ctx context.Context, stdout, stderr string) error {
+func (s *loginShell) failure(ctx context.Context, stdout, stderr string) error {
 	said := lastLines(stderr, 2, "; ")
 	has := func(text string) bool { return strings.Contains(stderr, text) }
 	switch {

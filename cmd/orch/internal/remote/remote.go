@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"unicode"
+
+	"github.com/orch-dev/orch/internal/shell"
 )
 
 // Host is a machine that ssh reaches. Its scripts run one after the other.
@@ -20,7 +22,7 @@ type Host struct {
 	destination string
 
 	mu    sync.Mutex
-	shell *shell // nil while there is no connection
+	shell *loginShell // nil while there is no connection
 }
 
 // Parse reads a destination of ssh: HOST, USER@HOST or ssh://USER@HOST:PORT. It does not connect.
@@ -90,7 +92,7 @@ const Lock = "/run/lock/orch-setup"
 func (h *Host) RunToEnd(ctx context.Context, script string) error {
 	// The output goes to an unlinked file, because a write to a broken connection would end the script.
 	_, err := h.Run(ctx, `log=$(mktemp); exec 3>"$log" 4<"$log"; rm "$log"
-setsid -w flock -o `+Lock+` sh -ec `+Quote(script)+` >&3 2>&3 3>&- 4<&- </dev/null ||
+setsid -w flock -o `+Lock+` sh -ec `+shell.Quote(script)+` >&3 2>&3 3>&- 4<&- </dev/null ||
 	{ status=$?; cat <&4 >&2; exit $status; }`, nil)
 	return err
 }
@@ -104,9 +106,6 @@ func (h *Host) Close() {
 		h.shell = nil
 	}
 }
-
-// Quote returns text as one word of a script.
-func Quote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 func ParseAll(destinations []string) (hosts []*Host, _ error) {
 	for _, destination := range destinations {

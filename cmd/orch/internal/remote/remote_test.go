@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/tests/need"
 )
 
@@ -98,7 +99,7 @@ func TestRun(t *testing.T) {
 		script, stdin, want string
 		wantErr             *ScriptError
 	}{
-		{script: "printf %s " + Quote(odd), want: odd},
+		{script: "printf %s " + shell.Quote(odd), want: odd},
 		{script: "cat", stdin: binary, want: binary},
 		{script: "echo unread", stdin: binary, want: "unread\n"},
 		{script: "echo a; echo why >&2; (exit 255); echo b", want: "a\n", wantErr: &ScriptError{255, "why"}},

@@ -14,12 +14,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/plain"
 )
 
-// shell is an ssh process whose remote end evaluates one request for each line of its input. A response ends with
+// loginShell is an ssh process whose remote end evaluates one request for each line of its input. A response ends with
 // the marker, on standard output and on standard error.
-type shell struct {
+type loginShell struct {
 	ssh            *exec.Cmd
 	stdin          io.WriteCloser
 	stdout, stderr *bufio.Reader
@@ -30,14 +31,14 @@ type shell struct {
 
 // loop returns the remote command. It means the same in sh, fish and csh, because it has no backslash, line break
 // or exclamation mark. Its first response follows whatever the login has printed.
-func (s *shell) loop() string {
+func (s *loginShell) loop() string {
 	return fmt.Sprintf(`sh -c 'echo %[1]s 0; echo %[1]s >&2; while read -r request; do eval "$(printf %%b "$request")"; done'`, s.marker)
 }
 
 // connect starts a root shell on a machine.
-func connect(ctx context.Context, destination string) (*shell, error) {
+func connect(ctx context.Context, destination string) (*loginShell, error) {
 	defer console.reserve()()
-	s := &shell{marker: "orch-" + rand.Text()}
+	s := &loginShell{marker: "orch-" + rand.Text()}
 	s.ssh = exec.Command("ssh", append(options(ctx, destination), "--", destination, s.loop())...)
 	stdin, errIn := s.ssh.StdinPipe()
 	stdout, errOut := s.ssh.StdoutPipe()
@@ -73,16 +74,16 @@ func options(ctx context.Context, destination string) []string {
 }
 
 // run runs a script in a subshell. Input that the script leaves unread is discarded.
-func (s *shell) run(ctx context.Context, script string, input []byte) (string, error) {
+func (s *loginShell) run(ctx context.Context, script string, input []byte) (string, error) {
 	const request = `head -c %d | { (set -e; cd /; umask 022; export LC_ALL=C PATH="$PATH:/usr/local/bin:/usr/sbin:/sbin"; eval %s)
 status=$?; ` + CopyInput + ` >/dev/null; echo %[3]s $status; echo %[3]s >&2; }`
-	return s.exchange(ctx, fmt.Sprintf(request, len(input), Quote(script), s.marker), input)
+	return s.exchange(ctx, fmt.Sprintf(request, len(input), shell.Quote(script), s.marker), input)
 }
 
 var oneLine = strings.NewReplacer(`\`, `\\`, "\n", `\n`)
 
 // exchange sends a request, unless it is empty, and waits for a response. Without a response it closes the shell.
-func (s *shell) exchange(ctx context.Context, request string, input []byte) (string, error) {
+func (s *loginShell) exchange(ctx context.Context, request string, input []byte) (string, error) {
 	defer context.AfterFunc(ctx, func() { _ = s.ssh.Process.Kill(); _ = s.stdin.Close() })()
 	if request != "" {
 		// A failed write shows as a missing response.
@@ -115,7 +116,7 @@ func (s *shell) exchange(ctx context.Context, request string, input []byte) (str
 }
 
 // read returns the text before the next marker, and the number after it. With show, the user sees each line.
-func (s *shell) read(r *bufio.Reader, show bool) (text string, status int, err error) {
+func (s *loginShell) read(r *bufio.Reader, show bool) (text string, status int, err error) {
 	var all strings.Builder
 	for {
 		line, err := r.ReadString('\n')
@@ -135,7 +136,7 @@ func (s *shell) read(r *bufio.Reader, show bool) (text string, status int, err e
 }
 
 // close ends ssh: by the end of its input, or else by force.
-func (s *shell) close() {
+func (s *loginShell) close() {
 	if s.closed {
 		return
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // becomeRoot replaces the shell with one that sudo starts, unless the user is root.
-func (s *shell) becomeRoot(ctx context.Context, destination string) error {
+func (s *loginShell) becomeRoot(ctx context.Context, destination string) error {
 	way, err := s.run(ctx, `if [ "$(id -u)" = 0 ]; then echo root
 elif ! command -v sudo >/dev/null; then echo none
 elif sudo -n sh -c : 2>/dev/null; then echo sudo
@@ -41,7 +41,7 @@ const sudoWithPassword = "sudo -k -S -p '' "
 var forbidden = regexp.MustCompile(`sudoers|is not allowed to|may not run|I'm afraid I can't`)
 
 // sudoPassword returns a password that sudo accepts. It tries the previous machine's password before it asks.
-func (s *shell) sudoPassword(ctx context.Context, destination string) (string, error) {
+func (s *loginShell) sudoPassword(ctx context.Context, destination string) (string, error) {
 	if console.ask == nil {
 		return "", fmt.Errorf("%w: sudo needs a password, and there is no terminal to ask for it; log in as root, or allow sudo with NOPASSWD", ErrNotRoot)
 	}

@@ -7,6 +7,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/orch-dev/orch/internal/shell"
 )
 
 // sudoLogin logs in as the user al, whose password is "open $esame". Only the login's mount namespace has that
@@ -43,7 +45,7 @@ func TestSudoRS(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			dir := loginSite(t)
-			writeProgram(t, dir, "login", "exec unshare --mount sh -ec "+Quote(fmt.Sprintf(sudoLogin, Quote(c.rule))))
+			writeProgram(t, dir, "login", "exec unshare --mount sh -ec "+shell.Quote(fmt.Sprintf(sudoLogin, shell.Quote(c.rule))))
 			asked := 0
 			console.ask = func(context.Context, string) (string, error) {
 				if asked == len(c.answers) {

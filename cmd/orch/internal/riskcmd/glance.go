@@ -11,6 +11,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/plain"
@@ -62,7 +63,7 @@ func WatchDeploy(cmd *cobra.Command, c *cli.Daemon, req *api.DeployRequest) (tel
 	before := unprotected(Glance(ctx, c, req.Stack))
 	return func() {
 		if added := lists.Without(unprotected(Glance(ctx, c, req.Stack)), before); len(added) > 0 {
-			fmt.Fprintf(cmd.OutOrStdout(), "Risks: only one machine has the data in %s (see `orch risks %s`)\n", plain.Visible(overview.Enumerate(added, "and")), req.Stack)
+			fmt.Fprintf(cmd.OutOrStdout(), "Risks: only one machine has the data in %s (see `orch risks %s`)\n", plain.Visible(overview.Enumerate(added, "and")), shell.Word(req.Stack))
 		}
 	}
 }

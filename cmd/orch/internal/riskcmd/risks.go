@@ -14,6 +14,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/stackfiles"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/plain"
@@ -121,7 +122,7 @@ func (f *flags) printReport(out io.Writer, report *api.RiskReport) error {
 		fmt.Fprintln(out)
 	}
 	if len(report.Down) > 0 {
-		fmt.Fprintf(out, "%s: see `orch why %s`.\n", plain.Visible(overview.DownNow(report)), plain.Visible(report.Down[0]))
+		fmt.Fprintf(out, "%s: see `orch why %s`.\n", plain.Visible(overview.DownNow(report)), shell.Word(report.Down[0]))
 	}
 	fmt.Fprintln(out, verdict(report.Nodes))
 	if hidden := len(report.Risks) - len(rows); hidden > 0 {

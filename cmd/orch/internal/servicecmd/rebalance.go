@@ -8,6 +8,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 )
@@ -81,7 +82,7 @@ func awaitBalance(cmd *cobra.Command, c *cli.Daemon) error {
 		case len(res.Moves) == 0 && !res.Busy:
 			return "all services are even", true, nil
 		case !res.Busy:
-			return "", false, fmt.Errorf("%s could not move: the replacements did not run (see `orch why %s`)", overview.Counted(len(res.Moves), "task"), res.Moves[0].Task)
+			return "", false, fmt.Errorf("%s could not move: the replacements did not run (see `orch why %s`)", overview.Counted(len(res.Moves), "task"), shell.Word(res.Moves[0].Task))
 		}
 		return fmt.Sprintf("%d left to move", len(res.Moves)), false, nil
 	})
@@ -93,7 +94,7 @@ func checkMoved(cmd *cobra.Command, c *cli.Daemon, moves []api.TaskMove) error {
 	for _, t := range all {
 		hasStayed := t.Desired == api.DesiredRun && t.NextNode != ""
 		if hasStayed && slices.ContainsFunc(moves, func(m api.TaskMove) bool { return m.ID == t.ID }) {
-			return fmt.Errorf("%s could not move: its replacement did not run (see `orch why %[1]s`)", t.Name())
+			return fmt.Errorf("%s could not move: its replacement did not run (see `orch why %[1]s`)", shell.Word(t.Name()))
 		}
 	}
 	return err

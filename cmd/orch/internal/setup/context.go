@@ -15,6 +15,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/contexts"
 	"github.com/orch-dev/orch/cmd/orch/internal/remote"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/input"
 	"github.com/orch-dev/orch/pkg/pki"
@@ -36,7 +37,7 @@ func chooseContext(store *contexts.Store, wanted, cluster string) (name string, 
 		}
 	}
 	if slices.Contains(names, wanted) {
-		return "", false, fmt.Errorf("the context %s exists: give another --name, or remove it with `orch context rm %[1]s`", wanted)
+		return "", false, fmt.Errorf("the context %s exists: give another --name, or remove it with `orch context rm %[1]s`", shell.Word(wanted))
 	}
 	if wanted != "" {
 		return wanted, false, nil
@@ -58,7 +59,7 @@ func requestAdmin(ctx context.Context, manager *remote.Host) (*contexts.Access, 
 	if err != nil {
 		return nil, err
 	}
-	out, err := manager.Run(ctx, localOrch+" cluster certify-admin "+userName(), bytes.NewReader(request))
+	out, err := manager.Run(ctx, localOrch+" cluster certify-admin "+shell.Word(userName()), bytes.NewReader(request))
 	if err != nil {
 		return nil, err
 	}

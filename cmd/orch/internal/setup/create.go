@@ -12,7 +12,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/contexts"
-	"github.com/orch-dev/orch/cmd/orch/internal/remote"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/pki"
 )
@@ -106,7 +106,7 @@ func (n *creation) nameCluster(ctx context.Context) error {
 	}
 	req := &api.UpdateClusterRequest{Name: &n.name}
 	if err := cli.CheckCluster(ctx, n.daemon, req); api.CodeOf(err) == api.CodeConflict {
-		cli.PrintWarnings(n.cmd, []string{"only the context gets the name: after an upgrade, run `orch cluster update --name " + n.name + "`"})
+		cli.PrintWarnings(n.cmd, []string{"only the context gets the name: after an upgrade, run `orch cluster update --name " + shell.Word(n.name) + "`"})
 		return nil
 	}
 	info, err := cli.AskInfo(n.cmd, n.daemon)
@@ -159,7 +159,7 @@ func (n *creation) situation(given []*machine) (_ *situation, err error) {
 		}
 		if at := slices.IndexFunc(s.machines, func(m *machine) bool { return m.host == nil }); at >= 0 {
 			return nil, fmt.Errorf("%s: it is already in a cluster, with the node %s: to add machines to that cluster, run `orch --context %s node add`",
-				given[0].name, s.machines[at].name, n.name)
+				given[0].name, s.machines[at].name, shell.Word(n.name))
 		}
 		return s, nil
 	case first.Unfinished && first.Cluster != "" && first.Daemon != nil && first.Daemon.Nodes == 1:
@@ -175,7 +175,7 @@ func (n *creation) found(ctx context.Context, p *plan) error {
 	if first.creates {
 		n.progress(first.name, "create the cluster")
 		err := first.host.RunToEnd(ctx, fmt.Sprintf("touch %s\n%s init --advertise-addr %s --pool=%s --vxlan-port %d >/dev/null || { rm %[1]s; exit 1; }",
-			unfinishedFile, localOrch, first.addr, remote.Quote(p.pool), n.vxlanPort))
+			unfinishedFile, localOrch, shell.Word(first.addr.String()), shell.Quote(p.pool), n.vxlanPort))
 		if err != nil {
 			return err
 		}

@@ -6,7 +6,7 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/orch-dev/orch/cmd/orch/internal/remote"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -102,14 +102,14 @@ func (w *firewall) allow(peers []netip.Addr, device string, own api.NodePorts) s
 				stored = append(stored, fmt.Sprintf("iptables -w -C %s 2>/dev/null || iptables -w -I %[1]s", rule))
 			}
 			for _, chain := range w.Chains {
-				rule := remote.Quote(fmt.Sprintf("ip saddr %s %s dport %s accept", peer, p.protocol, p.ports))
-				stored = append(stored, fmt.Sprintf("nft list chain %s | grep -qF %s || nft insert rule %[1]s %[2]s", remote.Quote(chain), rule))
+				rule := shell.Quote(fmt.Sprintf("ip saddr %s %s dport %s accept", peer, p.protocol, p.ports))
+				stored = append(stored, fmt.Sprintf("nft list chain %s | grep -qF %s || nft insert rule %[1]s %[2]s", shell.Quote(chain), rule))
 			}
 		}
 	}
 	if len(rich) > 0 { // all at once, as firewall-cmd is slow; without --reload, which would drop other programs' rules
 		add := `firewall-cmd --zone="$zone" ` + strings.Join(rich, " \\\n")
-		commands = append(commands, "zone=$(firewall-cmd --get-zone-of-interface="+remote.Quote(device)+") || zone=$(firewall-cmd --get-default-zone)",
+		commands = append(commands, "zone=$(firewall-cmd --get-zone-of-interface="+shell.Quote(device)+") || zone=$(firewall-cmd --get-default-zone)",
 			add+" --permanent", add)
 	}
 	if len(stored) > 0 {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/doctor"
 	"github.com/orch-dev/orch/pkg/ipam"
@@ -67,7 +68,7 @@ func (p *plan) placePool(pool netip.Prefix, newCluster bool) {
 	facts := all.Examine(pool, nil)
 	for _, f := range doctor.Pool(facts) {
 		if newCluster {
-			f.Do = "choose another pool with " + strings.TrimSpace("--pool "+facts.Free)
+			f.Do = "choose another pool with " + strings.TrimSpace("--pool "+shell.Word(facts.Free))
 		}
 		p.note("Warning: %s. What to do: %s.", f.Found, f.Do)
 	}

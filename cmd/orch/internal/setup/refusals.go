@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -94,7 +95,7 @@ func (m *machine) conflicts(others []*machine) (reasons []string) {
 		case o.facts != nil && o.facts.Identity == f.Identity:
 			return []string{"it is the same machine as " + o.name + ": name each machine once"}
 		case o.down() && (o.hostname() == f.Hostname || slices.Contains(m.candidates(), o.node.Addr)):
-			reasons = append(reasons, fmt.Sprintf("the node %s, which is down, has the same name or address: remove it with `orch node rm %[1]s`", o.hostname()))
+			reasons = append(reasons, fmt.Sprintf("the node %s, which is down, has the same name or address: remove it with `orch node rm %[1]s`", shell.Word(o.hostname())))
 		case o.hostname() == f.Hostname:
 			reasons = append(reasons, fmt.Sprintf("%s has the host name %s too: give it its own with `hostnamectl set-hostname NAME`", o.name, f.Hostname))
 		case o.facts != nil && f.nodeID() != "" && o.facts.nodeID() == f.nodeID():

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/packages"
 	"github.com/orch-dev/orch/internal/hostneeds"
+	"github.com/orch-dev/orch/internal/shell"
 )
 
 // enginePackages returns the distribution's packages for a Docker Engine, or nil if there are none.
@@ -95,7 +96,7 @@ func (f *facts) installScript(names []string) string {
 
 // startScript returns a script that starts a unit of systemd, now and at each boot.
 func startScript(unit string) string {
-	return fmt.Sprintf("systemctl enable --now %s || { journalctl --no-pager -o cat -n 8 -u %[1]s; exit 1; }", unit)
+	return fmt.Sprintf("systemctl enable --now %s || { journalctl --no-pager -o cat -n 8 -u %[1]s; exit 1; }", shell.Word(unit))
 }
 
 // choosePackage prefers the format of the machine's package manager. An installation from an archive stays one,

@@ -13,6 +13,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
 	"github.com/orch-dev/orch/cmd/orch/internal/stackfiles"
 	"github.com/orch-dev/orch/cmd/orch/internal/taskcmd"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -48,7 +49,7 @@ func NewProjectTasksCommand(c *cli.Daemon) *cobra.Command {
 func forProject(cmd *cobra.Command, c *cli.Daemon, run func(stack string, services []string) error) *cobra.Command {
 	files := stackfiles.Flags{Daemon: c}
 	files.DefineForStack(cmd)
-	other := "orch stack " + cmd.Name() + " STACK"
+	other := "orch stack " + shell.Word(cmd.Name()) + " STACK"
 	cmd.Long = cmd.Short + ", or of some of its services, as docker compose " + cmd.Name() + " does.\nFor another stack, use " + other + ".\n\n" + stackfiles.Help
 	cmd.Args = cobra.ArbitraryArgs
 	cmd.RunE = func(cmd *cobra.Command, services []string) error {
@@ -61,7 +62,7 @@ func forProject(cmd *cobra.Command, c *cli.Daemon, run func(stack string, servic
 		}
 		if errors.Is(err, stackfiles.ErrNoFile) || api.CodeOf(err) == api.CodeNotFound {
 			err = cmp.Or(foreignName(cmd, c, stack, services),
-				fmt.Errorf("%w\nFor any stack or service, use `%s` or `orch service %s SERVICE`", err, other, cmd.Name()))
+				fmt.Errorf("%w\nFor any stack or service, use `%s` or `orch service %s SERVICE`", err, other, shell.Word(cmd.Name())))
 		}
 		return cmp.Or(misplacedFiles(cmd, services), err)
 	}
@@ -78,7 +79,11 @@ func misplacedFiles(cmd *cobra.Command, args []string) error {
 	if !f.Changed || len(files) == 0 {
 		return nil
 	}
-	return fmt.Errorf("-f is --%s in %s: name compose files with `-c %s`", f.Name, cmd.CommandPath(), strings.Join(files, " -c "))
+	var flags []string
+	for _, file := range files {
+		flags = append(flags, "-c", file)
+	}
+	return fmt.Errorf("-f is --%s in %s: name compose files with `%s`", f.Name, cmd.CommandPath(), shell.Words(flags))
 }
 
 // foreignName returns an error with the right command if a name is a stack, or a service outside the project's stack.
@@ -92,9 +97,9 @@ func foreignName(cmd *cobra.Command, c *cli.Daemon, project string, names []stri
 		switch {
 		case has(func(s api.Service) bool { return s.Stack == project && s.Spec.Name == fullName(project, name) }):
 		case has(func(s api.Service) bool { return s.Spec.Name == name }):
-			return fmt.Errorf("%s is no service of this directory's stack: use `orch service %s %[1]s`", name, cmd.Name())
+			return fmt.Errorf("%s is no service of this directory's stack: use `orch service %s %[1]s`", shell.Word(name), shell.Word(cmd.Name()))
 		case has(func(s api.Service) bool { return s.Stack == name }):
-			return fmt.Errorf("%s is a stack: use `orch stack %s %[1]s`", name, cmd.Name())
+			return fmt.Errorf("%s is a stack: use `orch stack %s %[1]s`", shell.Word(name), shell.Word(cmd.Name()))
 		}
 	}
 	return nil

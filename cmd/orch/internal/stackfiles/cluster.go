@@ -11,6 +11,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/contexts"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -75,7 +76,7 @@ func (c *cluster) refuse(wanted string) error {
 		text += fmt.Sprintf("To reach %s, give --context with one of its contexts (see `orch context ls`), or run the command on one of its managers.", wanted)
 	}
 	if c.ClusterName == "" {
-		return fmt.Errorf("%s\nThis cluster has no name yet. Only if it is %s, name it as an admin: `orch cluster update --name %[2]s`", text, wanted)
+		return fmt.Errorf("%s\nThis cluster has no name yet. Only if it is %s, name it as an admin: `orch cluster update --name %[2]s`", text, shell.Word(wanted))
 	}
 	return fmt.Errorf("%s\nIf the file is meant for %s, correct its x-orch.cluster", text, c.ClusterName)
 }
@@ -100,7 +101,7 @@ func checkChoice(c *cli.Daemon, vars map[string]string, file string) error {
 		}
 		setting, do := name, "export the variable" // an access file is a password
 		if name == cli.ContextVariable {
-			setting, do = name+"="+vars[name], "give --context "+vars[name]
+			setting, do = name+"="+vars[name], "give --context "+shell.Word(vars[name])
 		}
 		return fmt.Errorf("%s sets %s, but an env file does not choose the cluster, and this command uses the context %s.\n"+
 			"Either %s, or remove the line, and tie the compose file to its cluster with x-orch: {cluster: NAME}", file, setting, inUse[cli.ContextVariable], do)

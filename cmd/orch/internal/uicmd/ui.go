@@ -18,6 +18,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/cliflag"
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/ui"
@@ -105,7 +106,7 @@ func serveUI(cmd *cobra.Command, c *cli.Daemon, port *uint16, open bool) error {
 	fmt.Fprintln(cmd.OutOrStdout(), address+session.Code)
 	fmt.Fprintln(cmd.ErrOrStderr(), "Keep this link to yourself: it has your access to the cluster. Ctrl-C ends it.")
 	if ssh := strings.Fields(os.Getenv("SSH_CONNECTION")); len(ssh) == 4 {
-		fmt.Fprintf(cmd.ErrOrStderr(), "To open it on your own machine, first run there: ssh -N -L %d:%s %s\n", l.Addr().(*net.TCPAddr).Port, l.Addr(), ssh[2])
+		fmt.Fprintf(cmd.ErrOrStderr(), "To open it on your own machine, first run there: ssh -N -L %d:%s %s\n", l.Addr().(*net.TCPAddr).Port, shell.Word(l.Addr().String()), shell.Word(ssh[2]))
 	}
 	if open {
 		openBrowser(address+session.OpenCode, cmd.ErrOrStderr())

@@ -18,6 +18,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/pki"
 )
@@ -133,7 +134,7 @@ func (f *accessFlags) write(cmd *cobra.Command, c *cli.Daemon, req *api.AddUserR
 		return err
 	}
 	fmt.Fprintf(out, "User %s has the role %s. The access file is %s.\n", access.User.Name, access.User.Role, file)
-	fmt.Fprintf(out, "On the user's machine, run `orch context create NAME --from %s`, then remove the file.\n", file)
+	fmt.Fprintf(out, "On the user's machine, run `orch context create NAME --from %s`, then remove the file.\n", shell.Word(file))
 	fmt.Fprintf(out, "In CI, put its content into the variable %s.\n%s\n", contexts.Variable, ends)
 	return nil
 }

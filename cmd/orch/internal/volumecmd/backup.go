@@ -15,6 +15,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
 	"github.com/orch-dev/orch/cmd/orch/internal/retry"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/rpc"
@@ -29,7 +30,7 @@ func newBackupCommand(c *cli.Daemon) *cobra.Command {
 		}
 		backups, err := runWork(cmd, c, api.CallBackUpVolume, &api.BackUpRequest{Volume: volume, Store: store})
 		if errors.Is(err, errCutShort) {
-			return "", fmt.Errorf("the backup of %s was %w\nIt counts only if `orch volume backups %[1]s` lists it. Otherwise run the command again", volume, err)
+			return "", fmt.Errorf("the backup of %s was %w\nIt counts only if `orch volume backups %[1]s` lists it. Otherwise run the command again", shell.Word(volume), err)
 		}
 		for _, b := range backups {
 			taken[b.Volume] = true

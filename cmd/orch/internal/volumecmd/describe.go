@@ -9,6 +9,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 )
@@ -84,10 +85,10 @@ func summarize(out io.Writer, t *api.Transfer) {
 			fmt.Fprintf(out, "%s is now on %s.\n", v.Name, hostname)
 		}
 		if v.Kept != "" && v.From != "" && v.From != to {
-			fmt.Fprintf(out, "  %[1]s had an old copy from an earlier time, which is now the volume %[2]s.\n    delete it:     orch volume rm %[2]s\n", hostname, v.Kept)
+			fmt.Fprintf(out, "  %[1]s had an old copy from an earlier time, which is now the volume %[2]s.\n    delete it:     orch volume rm %[2]s\n", hostname, shell.Word(v.Kept))
 		} else if v.Kept != "" {
 			fmt.Fprintf(out, "  Its previous content on %[1]s is in the volume %[3]s.\n    return to it:  orch volume use %[2]s --content %[3]s\n    delete it:     orch volume rm %[3]s\n",
-				hostname, v.Name, v.Kept)
+				hostname, shell.Word(v.Name), shell.Word(v.Kept))
 		}
 		if v.InMirror && !v.Mirrored && v.From != to {
 			fmt.Fprintf(out, "  The copies of its previous mirror become volumes called %s_mirror-DATE, until you remove them.\n", v.Name)
@@ -97,7 +98,7 @@ func summarize(out io.Writer, t *api.Transfer) {
 				later = " If that node comes back:"
 			}
 			fmt.Fprintf(out, "  Its old copy stays on %[1]s, where no task uses it.%[3]s\n    return to it:  orch volume use %[2]s --node %[1]s\n    delete it:     orch volume rm %[2]s --node %[1]s\n",
-				v.FromName, v.Name, later)
+				shell.Word(v.FromName), shell.Word(v.Name), later)
 		}
 	}
 	if !t.Started.IsZero() && t.Ended.After(t.Started) {
@@ -107,7 +108,7 @@ func summarize(out io.Writer, t *api.Transfer) {
 
 // whileRunning says what a user can do about a running transfer.
 func whileRunning(t *api.Transfer) string {
-	return fmt.Sprintf("Repeat the command to follow it, or end it with `orch volume cancel %s`.", t.Volumes[0].Name)
+	return fmt.Sprintf("Repeat the command to follow it, or end it with `orch volume cancel %s`.", shell.Word(t.Volumes[0].Name))
 }
 
 // unchanged ends a sentence about a failed transfer. The leader warns if such a transfer has changed a volume.

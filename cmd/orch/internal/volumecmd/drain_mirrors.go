@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 )
@@ -128,7 +129,7 @@ func (w *MirrorWatch) progress(primaries mirrorCopies) string {
 			return fmt.Sprintf("%s: the mirror %s leaves when its copy on %s is current (%s)", v.Node, v.Name, second[0].Node, second[0].Mirror)
 		}
 	}
-	return fmt.Sprintf("%s: the mirror %s has not left yet (see `orch why %[1]s`)", primaries[0].Node, primaries[0].Name)
+	return fmt.Sprintf("%s: the mirror %s has not left yet (see `orch why %[1]s`)", shell.Word(primaries[0].Node), primaries[0].Name)
 }
 
 // catchingUp names a second copy on the node that is about to be current, or to leave. A reboot would interrupt that.
@@ -185,7 +186,7 @@ func (w *MirrorWatch) obstacle(cmd *cobra.Command, primaries mirrorCopies) (stri
 	}
 	for _, v := range primaries {
 		if second := w.copies.of(v.Name).seconds(); len(second) == 0 || second[0].Problem != "" {
-			return fmt.Sprintf("it has the only current copy of %s: see `orch why %s`", v.Name, v.Node), nil
+			return fmt.Sprintf("it has the only current copy of %s: see `orch why %s`", v.Name, shell.Word(v.Node)), nil
 		}
 	}
 	if slices.ContainsFunc(primaries, func(v api.VolumeEntry) bool { return !v.MirrorAtRest }) { // the others may wait for that one
@@ -198,10 +199,10 @@ func (w *MirrorWatch) obstacle(cmd *cobra.Command, primaries mirrorCopies) (stri
 	name := primaries[0].Name
 	second := w.copies.of(name).seconds()[0].Node
 	if slices.ContainsFunc(nodes.Nodes, func(n api.NodeEntry) bool { return n.Hostname == second && n.Availability != api.AvailabilityActive }) {
-		return fmt.Sprintf("the second copy of the mirror %s is on %s, which takes no tasks. To go on, run `orch node activate %[2]s`", name, second), nil
+		return fmt.Sprintf("the second copy of the mirror %s is on %s, which takes no tasks. To go on, run `orch node activate %[2]s`", name, shell.Word(second)), nil
 	}
 	return fmt.Sprintf("the mirror %s stays, because its tasks need a plain volume or the files of a database there, or suit no other node. "+
-		"`orch node drain --move-volumes %s` takes plain volumes along", name, primaries[0].Node), nil
+		"`orch node drain --move-volumes %s` takes plain volumes along", name, shell.Word(primaries[0].Node)), nil
 }
 
 // problems returns the problems of some volumes that have a code.

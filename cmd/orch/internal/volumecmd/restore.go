@@ -11,6 +11,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -203,7 +204,7 @@ func nextLost(cmd *cobra.Command, c *cli.Daemon, node string, done handled) (_ *
 		if done[copyName{v.Name, v.Node}] = true; !v.LastBackup.IsZero() {
 			return &v, nil, nil
 		}
-		cli.PrintWarnings(cmd, []string{fmt.Sprintf("%s on %s is lost and has no backup: bring the node or the data back, or go on without the data with `orch volume forget %[1]s`", v.Name, v.Node)})
+		cli.PrintWarnings(cmd, []string{fmt.Sprintf("%s on %s is lost and has no backup: bring the node or the data back, or go on without the data with `orch volume forget %[1]s`", shell.Word(v.Name), v.Node)})
 	}
 	return nil, slices.Compact(unused), nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/fit"
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/input"
 	"github.com/orch-dev/orch/pkg/overview"
@@ -248,7 +249,7 @@ func describeStoreRemoval(cmd *cobra.Command, c *cli.Daemon, plan *cli.Plan, nam
 		if s.Name == name {
 			plan.Add("store", name, api.ActionRemoved)
 			return fmt.Sprintf("Store %[1]s: the cluster forgets %[2]s and the key. The repository at %[3]s stays, but nobody can read it "+
-				"without the key: `orch volume store key %[1]s` prints it.", name, overview.Counted(s.Backups, "backup"), s.Repository), nil
+				"without the key: `orch volume store key %[1]s` prints it.", shell.Word(name), overview.Counted(s.Backups, "backup"), s.Repository), nil
 		}
 	}
 	return "", fmt.Errorf("no backup store is named %q: `orch volume store ls` lists the stores", name)

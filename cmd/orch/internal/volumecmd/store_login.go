@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/crypto/ssh"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/input"
 )
@@ -195,9 +196,9 @@ func sftpServer(address string) (host, port string) {
 
 // knownHostKeys returns a server's lines of the user's known_hosts.
 func knownHostKeys(ctx context.Context, flag, host, port string) (string, error) {
-	name, scan := host, host
+	name, scan := host, []string{host}
 	if port != "" && port != "22" {
-		name, scan = "["+host+"]:"+port, "-p "+port+" "+host
+		name, scan = "["+host+"]:"+port, []string{"-p", port, host}
 	}
 	if home, err := os.UserHomeDir(); err == nil {
 		lines, err := exec.CommandContext(ctx, "ssh-keygen", "-F", name, "-f", filepath.Join(home, ".ssh", "known_hosts")).Output()
@@ -205,5 +206,5 @@ func knownHostKeys(ctx context.Context, flag, host, port string) (string, error)
 			return string(lines), nil
 		}
 	}
-	return "", fmt.Errorf("~/.ssh/known_hosts has no host key of %s: run `ssh-keyscan %s > FILE`, compare `ssh-keygen -l -f FILE` with the server's fingerprint, and give %s FILE", name, scan, flag)
+	return "", fmt.Errorf("~/.ssh/known_hosts has no host key of %s: run `ssh-keyscan %s > FILE`, compare `ssh-keygen -l -f FILE` with the server's fingerprint, and give %s FILE", name, shell.Words(scan), flag)
 }

@@ -77,7 +77,7 @@ func (s server) find(ctx context.Context, snap *api.Snapshot, req *api.BreakInRe
 	}
 	if own := nodes.withID(s.BesideCaller(ctx)); own != nil {
 		if len(snap.Managers()) == 1 {
-			return nil, onlyManager(own.Hostname)
+			return nil, onlyManager([]string{own.Hostname})
 		}
 		return nil, api.Errorf(api.CodeInvalid, "this command runs on %s, which it is to lock out: run it on another manager, or from your own computer", own.Hostname)
 	}

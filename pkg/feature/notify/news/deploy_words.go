@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/overview"
 	"github.com/orch-dev/orch/pkg/progress"
@@ -76,7 +77,7 @@ func (p *planner) pausedItem(part api.OutcomePart, update *api.UpdateStatus) Ite
 }
 
 func rolledBackItem(part api.OutcomePart) Item {
-	advice := fmt.Sprintf("`orch service ps %s` and `orch service logs %[1]s` show what failed; fix it and deploy again", part.Service)
+	advice := fmt.Sprintf("`orch service ps %s` and `orch service logs %[1]s` show what failed; fix it and deploy again", shell.Word(part.Service))
 	code := api.ProblemTasksFailing
 	if reason := api.ReasonOf(part.Why); reason == api.ReasonRequested || reason == api.ReasonToRelease {
 		advice = ""

@@ -8,6 +8,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -67,11 +68,11 @@ func (m *Move) CheckReturn(volumes []api.VolumeEntry) error {
 				switch {
 				case v.Name != c.Volume:
 				case v.Transfer != "":
-					problems = append(problems, fmt.Sprintf("volume %s is being moved or restored: wait, or run `orch volume cancel %[1]s`", v.Name))
+					problems = append(problems, fmt.Sprintf("volume %s is being moved or restored: wait, or run `orch volume cancel %[1]s`", shell.Word(v.Name)))
 				case v.Mirror != "": // Swarm's tasks could start while the mirror is not mounted, and would not follow it
-					problems = append(problems, fmt.Sprintf("volume %s is mirrored, and Swarm needs a plain volume: first run `orch volume unmirror %[1]s`", v.Name))
+					problems = append(problems, fmt.Sprintf("volume %s is mirrored, and Swarm needs a plain volume: first run `orch volume unmirror %[1]s`", shell.Word(v.Name)))
 				case c.Slot > 0 && (v.State == api.CopyCurrent || v.State == api.CopyLost) && !slices.ContainsFunc(volumes, c.isCurrent):
-					problems = append(problems, fmt.Sprintf("volume %s is now on %s, and Swarm would use the old copy on %s: first run `orch volume move %[1]s --node %[3]s`", v.Name, v.Node, c.Hostname))
+					problems = append(problems, fmt.Sprintf("volume %s is now on %s, and Swarm would use the old copy on %s: first run `orch volume move %[1]s --node %[3]s`", shell.Word(v.Name), v.Node, shell.Word(c.Hostname)))
 				}
 			}
 		}

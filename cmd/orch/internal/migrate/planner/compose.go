@@ -16,6 +16,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"go.yaml.in/yaml/v4"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/compose"
@@ -165,7 +166,7 @@ func (w *writer) network(n *network.Network) string {
 	switch at := slices.IndexFunc(w.Orch.Networks, func(o api.Network) bool { return o.Name == n.Name && !o.Removing }); {
 	case at >= 0:
 		if there := w.Orch.Networks[at]; there.Internal != spec.Internal || there.Encrypted != spec.Encrypted {
-			w.refuse("orch has a network %s already, which differs in internal or encrypted: remove it with `orch network rm %[1]s`", n.Name)
+			w.refuse("orch has a network %s already, which differs in internal or encrypted: remove it with `orch network rm %[1]s`", shell.Operand(n.Name))
 		}
 	case first.SwarmName != n.Labels[labelStack]:
 		if !slices.Contains(w.move.Networks, spec) {
@@ -243,7 +244,7 @@ func (w *writer) copy(id string, spec api.FileSpec) {
 	for _, there := range w.Orch.Files {
 		if there.Class == spec.Class && there.Name == spec.Name {
 			if there.Labels[LabelCopyOf] != id {
-				w.refuse("orch has another %s %s already: remove it with `orch %[1]s rm %[2]s`", spec.Class, spec.Name)
+				w.refuse("orch has another %s %s already: remove it with `orch %[1]s rm %[2]s`", spec.Class, shell.Word(spec.Name))
 			}
 			return
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -102,7 +103,7 @@ func (p *planner) planIdleVolume(s *Service, volume string, slot int) {
 	case len(holders) > 1:
 		names := lists.Map(holders, func(id *string) string { return p.nodes[*id].Hostname })
 		p.refuse("%s: the volume %s exists on %s, and no running task shows which copy is current: name the node with `docker service update --constraint-add node.hostname==NODE %[1]s`",
-			s.Spec.Name, volume, strings.Join(names, " and "))
+			shell.Word(s.Spec.Name), volume, strings.Join(names, " and "))
 	case len(p.Machines) < len(p.Nodes):
 		p.refuse("%s: the volume %s may be on a node of the Swarm that is no ready node of orch: run `orch join` on all nodes", s.Spec.Name, volume)
 	}

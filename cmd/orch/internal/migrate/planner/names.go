@@ -5,6 +5,7 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -31,7 +32,7 @@ func (p *planner) checkNames(stack *Stack) {
 		for i := range p.Orch.Services {
 			switch taken := &p.Orch.Services[i]; {
 			case taken.Stack == stack.Name:
-				p.refuse("orch has a stack %s already: remove it with `orch stack rm %[1]s`", stack.Name)
+				p.refuse("orch has a stack %s already: remove it with `orch stack rm %[1]s`", shell.Word(stack.Name))
 			case taken.Spec.Name == stack.FullName(s):
 				p.refuse("orch has a service %s already: remove it with `orch service rm %[1]s`", taken.Spec.Name)
 			default:

@@ -9,6 +9,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -48,7 +49,7 @@ func (p *planner) runningTasks(s *Service) (tasks []*swarm.Task) {
 			continue
 		}
 		if p.Machines[t.NodeID] == nil {
-			p.refuse("%s runs on %s, which is no ready node of orch: run `orch join` there, or `docker node update --availability drain %[2]s`", s.Spec.Name, p.swarmHostname(t.NodeID))
+			p.refuse("%s runs on %s, which is no ready node of orch: run `orch join` there, or `docker node update --availability drain %[2]s`", s.Spec.Name, shell.Operand(p.swarmHostname(t.NodeID)))
 			continue
 		}
 		tasks = append(tasks, t)
@@ -101,7 +102,7 @@ func (p *planner) planTasks(s *Service, tasks []*swarm.Task) {
 		p.note("%s runs different images with the name %s: orch chooses one for all tasks", s.Spec.Name, s.Spec.TaskTemplate.ContainerSpec.Image)
 	}
 	if policy := s.Spec.TaskTemplate.RestartPolicy; policy != nil && policy.Condition != "" && policy.Condition != swarm.RestartPolicyConditionAny && len(tasks) < replicasOf(&s.Spec) {
-		p.note("%s has ended in Swarm, and runs once more in orch: to prevent that, run `docker service scale %[1]s=0` first", s.Spec.Name)
+		p.note("%s has ended in Swarm, and runs once more in orch: to prevent that, run `docker service scale %[1]s=0` first", shell.Word(s.Spec.Name))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/moby/moby/api/types/network"
 	"github.com/moby/moby/api/types/swarm"
 
+	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
 )
 
@@ -194,7 +195,7 @@ func Plan(ctx context.Context, state *State, group Group, options Options) *Move
 func (p *planner) service(svc *swarm.Service) *Service {
 	s := &Service{ID: svc.ID, Spec: withChosenPorts(svc), Key: keyOf(&svc.Spec)}
 	if u := svc.UpdateStatus; u != nil && u.State != "" && u.State != swarm.UpdateStateCompleted && u.State != swarm.UpdateStateRollbackCompleted {
-		p.refuse("%s: its update in Swarm is %s: finish the update, or run `docker service rollback %[1]s`", s.Spec.Name, u.State)
+		p.refuse("%s: its update in Swarm is %s: finish the update, or run `docker service rollback %[1]s`", shell.Word(s.Spec.Name), u.State)
 	}
 	if field := p.Unknown[svc.ID]; field != "" {
 		p.refuse("%s: this version of orch does not know the field %s", s.Spec.Name, field)
