@@ -24,7 +24,7 @@ const (
 	firstPort = 9000
 	// cutTime is how long the manager is away.
 	cutTime = 10 * time.Second
-	// patience is the limit of a deploy.
+	// patience is the limit of a command.
 	patience = 15 * time.Minute
 	// aftermath is how long the cluster is watched after the trouble.
 	aftermath = 2 * api.DefaultLease
@@ -70,10 +70,53 @@ func (c trouble) compose() []byte {
 type result struct {
 	took                  time.Duration
 	down, replaced, tasks int
+	deploy, remove        cost
 }
 
 func (r result) row() []string {
 	return []string{figures.Duration(r.took), strconv.Itoa(r.down), fmt.Sprintf("%d of %d", r.replaced, r.tasks)}
+}
+
+// cost is what a command has taken.
+type cost struct {
+	took time.Duration
+	// leader and workers are the CPU times of the daemons and their name servers.
+	leader, workers time.Duration
+}
+
+func (c cost) row() []string {
+	return []string{figures.Duration(c.took), figures.Duration(c.leader + c.workers), figures.Duration(c.leader)}
+}
+
+// costOf runs a command on the manager.
+func costOf(ctx context.Context, l *lab.Lab, args ...string) (cost, error) {
+	before, err := usedSoFar(l)
+	if err != nil {
+		return cost{}, err
+	}
+	began := time.Now()
+	if _, err := l.Orch(ctx, manager, append(args, "--timeout", patience.String())...); err != nil {
+		return cost{}, err
+	}
+	took := time.Since(began)
+	after, err := usedSoFar(l)
+	return cost{took: took, leader: after.leader - before.leader, workers: after.workers - before.workers}, err
+}
+
+// usedSoFar returns the CPU times since the lab's start.
+func usedSoFar(l *lab.Lab) (used cost, _ error) {
+	for _, n := range l.Nodes() {
+		usage, err := figures.ReadUsage(n.NetNS)
+		if err != nil {
+			return used, err
+		}
+		if n.Manager {
+			used.leader += usage.CPU
+		} else {
+			used.workers += usage.CPU
+		}
+	}
+	return used, nil
 }
 
 // bench has the program to measure, and a directory for files.
@@ -90,10 +133,10 @@ func (b bench) measure(ctx context.Context, c trouble) (r result, err error) {
 		return r, err
 	}
 	began := time.Now()
-	if _, err := l.Orch(ctx, manager, "deploy", "--resolve-image", "never", "--timeout", patience.String(), "-c", file, stackName); err != nil {
+	if r.deploy, err = costOf(ctx, l, "deploy", "--resolve-image", "never", "-c", file, stackName); err != nil {
 		return r, err
 	}
-	r.took, r.tasks = time.Since(began), c.services*c.replicas
+	r.took, r.tasks = r.deploy.took, c.services*c.replicas
 	if c.cut {
 		if r.took, err = cutManager(ctx, l); err != nil {
 			return r, err
@@ -103,7 +146,10 @@ func (b bench) measure(ctx context.Context, c trouble) (r result, err error) {
 	if r.down, err = countDown(ctx, l, began); err != nil {
 		return r, err
 	}
-	r.replaced, err = countReplaced(ctx, l)
+	if r.replaced, err = countReplaced(ctx, l); err != nil {
+		return r, err
+	}
+	r.remove, err = costOf(ctx, l, "stack", "rm", "--yes", stackName)
 	return r, err
 }
 

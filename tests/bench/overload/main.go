@@ -1,6 +1,6 @@
 // Command overload measures whether trouble spreads: how many tasks a short absence of the only manager costs, and
-// whether a lab of many nodes comes to rest after a deploy that takes all of the machine's CPUs. It needs root and a
-// Docker Engine. It fails only if an operation does.
+// whether a lab of many nodes comes to rest after a deploy that takes all of the machine's CPUs. It also prints the
+// daemons' CPU time for that deploy, and for the stack's removal. It needs root and a Docker Engine. It fails only if an operation does.
 package main
 
 import (
@@ -71,6 +71,7 @@ func run(ctx context.Context, out *figures.Report, opt options) error {
 		return err
 	}
 	table := figures.Table{{"", "takes", "nodes called down", "tasks replaced"}}
+	costs := figures.Table{{"", "takes", "the daemons' CPU time", "of that, the leader's"}}
 	for _, c := range casesOf(opt) {
 		r, err := b.measure(ctx, c)
 		if err != nil {
@@ -78,7 +79,13 @@ func run(ctx context.Context, out *figures.Report, opt options) error {
 		}
 		fmt.Fprintf(out, "%s: %v\n", c.name, r.row())
 		table.Add(append([]string{c.name}, r.row()...)...)
+		if !c.cut {
+			size := fmt.Sprintf("%d services on %d nodes", c.services, c.nodes)
+			costs.Add(append([]string{"deploy " + size}, r.deploy.row()...)...)
+			costs.Add(append([]string{"remove " + size}, r.remove.row()...)...)
+		}
 	}
 	out.Block("overload", "One run with one manager and the default lease; all nodes share the machine's CPUs and its engine", table)
+	out.Block("costs", "The same run; the CPU time includes the name servers, but not the front doors or the engine", costs)
 	return nil
 }
