@@ -1,6 +1,7 @@
 package api
 
 import (
+	"math"
 	"net/netip"
 	"slices"
 	"time"
@@ -131,18 +132,22 @@ type Zone struct {
 	Clients map[netip.Addr]NameClient
 	// Networks has the numbers of networks, by name.
 	Networks map[string]uint32
-	// Names has the services with each name or alias, by network.
+	// Names has the services with each name or alias, by network. It has only the networks of Clients.
 	Names map[uint32]map[string][]*Named
 	// Hosts has the names of single tasks in the same form, with one entry for each stack. Within a stack,
 	// Names takes precedence.
 	Hosts map[uint32]map[string][]*Named
-	// Reverse has the host names of each task's address, the preferred one first.
-	Reverse map[netip.Addr][]string
+	// Pointers has the host names of each task's address, by network. The preferred name comes first.
+	Pointers map[uint32]map[netip.Addr][]string
 	// Routes has the private host names and wildcards of HTTP routes: see IsPrivateHost. Their address is
 	// Door, the node's own. Names and Hosts take precedence.
 	Routes map[string]bool
 	Door   netip.Addr
 }
+
+// DoorNetwork is a network of a Zone alone, with the host names of the front doors. All clients on a network with a route
+// are on it. Otherwise each of these networks would have a name for every node.
+const DoorNetwork = math.MaxUint32
 
 // NameClient is a task that sends queries.
 type NameClient struct {
@@ -167,13 +172,13 @@ type NameClient struct {
 
 // Named is what a name stands for: a service, or the tasks with a hostname.
 type Named struct {
-	Service ServiceID // empty for a hostname
-	Name    string    // the service's full name
+	Service ServiceID `json:",omitempty"` // empty for a hostname
+	Name    string    `json:",omitempty"` // the service's full name
 	Stack   string
 	// Addrs has the virtual IP, or without one Tasks. A name without addresses exists.
 	Addrs []netip.Addr
 	// Tasks are for "tasks.NAME": the ready tasks, or else the draining ones, or else the starting ones.
-	Tasks []netip.Addr
+	Tasks []netip.Addr `json:",omitempty"`
 }
 
 // Entrance is a device of a node, besides the uplink, where packets for tasks arrive.

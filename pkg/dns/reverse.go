@@ -47,9 +47,11 @@ func turn(name, separator string) string {
 // service's full name for its virtual IP, else "tasks.NAME". It returns "" if the client shares no network
 // with the address.
 func nameOf(z *api.Zone, c *api.NameClient, self, addr netip.Addr) string {
-	for _, name := range z.Reverse[addr] {
-		if found, _ := lookup(z, c, self, name); slices.Contains(found, addr) { // not another's name
-			return name
+	for _, network := range c.Networks {
+		for _, name := range z.Pointers[network][addr] {
+			if found, _ := lookup(z, c, self, name); slices.Contains(found, addr) { // not another's name
+				return name
+			}
 		}
 	}
 	for _, network := range c.Networks {

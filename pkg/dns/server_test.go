@@ -58,9 +58,9 @@ func blogZone() *api.Zone {
 		},
 		Networks: map[string]uint32{"blog.default": 1, "shop_default": 2},
 		Pool6:    netip.MustParsePrefix("fd00::/96"),
-		Reverse: map[netip.Addr][]string{
+		Pointers: map[uint32]map[netip.Addr][]string{1: {
 			netip.MustParseAddr("10.128.0.11"): {"web-1"}, netip.MustParseAddr("10.128.0.13"): {"web", "ei2bo29b4pbf"},
-		},
+		}},
 		Hosts: map[uint32]map[string][]*api.Named{1: {
 			"ei2bo29b4pbf": {{Stack: "blog", Addrs: addrs("10.128.0.13")}},
 			"api":          {{Stack: "blog", Addrs: addrs("10.128.0.11")}}, "web-1": {{Stack: "blog", Addrs: addrs("10.128.0.11")}},

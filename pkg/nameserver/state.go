@@ -81,7 +81,12 @@ type file[T any] struct {
 // set replaces the value, and reports whether it has changed. It also takes an equal value: the next one may share
 // maps with that, and the comparison passes over shared maps.
 func (f *file[T]) set(value T) (changed bool) {
-	changed = !f.known || !reflect.DeepEqual(f.value, value)
+	return f.replace(value, reflect.DeepEqual(f.value, value))
+}
+
+// replace is set for a caller that has compared the values.
+func (f *file[T]) replace(value T, isEqual bool) (changed bool) {
+	changed = !f.known || !isEqual
 	f.value, f.known, f.saved = value, true, f.saved && !changed
 	return changed
 }

@@ -2,6 +2,7 @@ package network
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -50,7 +51,7 @@ func NewCallees(view *api.Snapshot) Callees {
 			}
 		}
 	}
-	for _, t := range located(view) {
+	for _, t := range located(view, slices.Collect(maps.Values(view.Tasks))) {
 		if svc := view.Services[t.ServiceID]; svc != nil {
 			c.addTask(svc, t)
 		}

@@ -9,45 +9,64 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// step is a change of a task on another node. A side is nil if the task does not exist there, or if the planners pass over it.
-type step struct{ was, is *api.Task }
+type serviceSet map[api.ServiceID]bool
 
-// remoteSteps returns the changes of other nodes' tasks that the planners can notice. It returns false if the inputs may
-// differ in anything else. It takes time only for the objects that differ.
-func remoteSteps(old, in Input) (steps []step, only bool) {
-	if old.View == nil || !sameButView(old, in) {
-		return nil, false
-	}
-	refs, known := in.View.Since(old.View)
-	seen := make(map[api.Ref]bool)
-	for _, ref := range refs {
-		if seen[ref] {
-			continue
-		}
-		seen[ref] = true
-		if ref.Kind != api.KindTask {
-			if !sameObject(old.View, in.View, ref) {
-				return nil, false
-			}
-			continue
-		}
-		id := api.TaskID(ref.ID)
-		was, is := old.View.Tasks[id], in.View.Tasks[id]
-		same := reflect.DeepEqual(traitsOf(old.View, was), traitsOf(in.View, is))
-		_, linked := in.Links[id]
-		switch own := linked || isOnNode(was, in.Node) || isOnNode(is, in.Node); {
-		case own && (!same || !sameOwnTask(was, is)):
-			return nil, false
-		case !same:
-			steps = append(steps, step{unlessPast(old.View, was), unlessPast(in.View, is)})
-		}
-	}
-	return steps, known
+// changes says which inputs may differ from those of the last plan.
+type changes struct {
+	all      bool       // something that any service's share may depend on, such as a node or a network
+	specs    bool       // a service itself
+	links    bool       // Input.Links
+	services serviceSet // those with a change of their own, of a task, or of a task's link
 }
 
-func sameButView(old, in Input) bool {
-	sameMachine := old.Node == in.Node && maps.Equal(old.Links, in.Links) && slices.Equal(old.Local, in.Local)
-	return sameMachine && maps.Equal(old.Suspects, in.Suspects)
+// changesOf takes time only for the objects that differ. It leaves out the changes that the planners cannot notice.
+func changesOf(old, in Input) changes {
+	all := changes{all: true, specs: true}
+	refs, known := since(old.View, in.View)
+	sameMachine := old.Node == in.Node && slices.Equal(old.Local, in.Local)
+	if !known || !sameMachine || !maps.Equal(old.Suspects, in.Suspects) {
+		return all
+	}
+	c := changes{services: serviceSet{}, links: !maps.Equal(old.Links, in.Links)}
+	if c.links {
+		c.addLinks(old, in)
+	}
+	for ref := range refs {
+		switch {
+		case ref.Kind == api.KindTask:
+			c.addTask(old, in, api.TaskID(ref.ID))
+		case sameObject(old.View, in.View, ref):
+		case ref.Kind == api.KindService:
+			c.specs = true
+			c.services[api.ServiceID(ref.ID)] = true
+		default:
+			return all
+		}
+	}
+	return c
+}
+
+func (c *changes) addLinks(old, in Input) {
+	for _, links := range []map[api.TaskID]int{old.Links, in.Links} {
+		for id := range links {
+			if t := in.View.Tasks[id]; t != nil && old.Links[id] != in.Links[id] {
+				c.services[t.ServiceID] = true
+			}
+		}
+	}
+}
+
+func (c *changes) addTask(old, in Input, id api.TaskID) {
+	was, is := old.View.Tasks[id], in.View.Tasks[id]
+	same := reflect.DeepEqual(traitsOf(old.View, was), traitsOf(in.View, is))
+	if _, linked := in.Links[id]; linked || isOnNode(was, in.Node) || isOnNode(is, in.Node) {
+		same = same && sameOwnTask(was, is)
+	}
+	for _, t := range []*api.Task{was, is} {
+		if t != nil && !same {
+			c.services[t.ServiceID] = true
+		}
+	}
 }
 
 func isOnNode(t *api.Task, node api.NodeID) bool { return t != nil && t.NodeID == node }
@@ -61,7 +80,10 @@ func sameObject(old, view *api.Snapshot, ref api.Ref) bool {
 		id := api.NodeID(ref.ID)
 		return sameExcept(old.Nodes[id], view.Nodes[id], func(n *api.Node) { n.Meta = api.Meta{} })
 	case api.KindCluster:
-		return sameExcept(old.Cluster, view.Cluster, func(c *api.Cluster) { c.Meta, c.AddrCursor = api.Meta{}, netip.Addr{} })
+		return sameExcept(old.Cluster, view.Cluster, func(c *api.Cluster) {
+			c.Meta, c.AddrCursor = api.Meta{}, netip.Addr{}
+			c.Departing = nil // the views have them as services
+		})
 	}
 	return false
 }
@@ -85,12 +107,9 @@ func sameOwnTask(was, is *api.Task) bool {
 	return was.ServiceID == is.ServiceID && was.Stack == is.Stack && reflect.DeepEqual(&was.Spec, &is.Spec)
 }
 
-// unlessPast returns nil for a task whose endpoint is gone, unless clients wait because of it.
-func unlessPast(view *api.Snapshot, t *api.Task) *api.Task {
-	if t == nil || (t.Endpoint.State == api.EndpointGone && !promises(view, view.Services[t.ServiceID], t, ByPort)) {
-		return nil
-	}
-	return t
+// isPast reports whether a task's endpoint is gone, and no client waits because of the task.
+func isPast(view *api.Snapshot, t *api.Task) bool {
+	return t.Endpoint.State == api.EndpointGone && !promises(view, view.Services[t.ServiceID], t, ByPort)
 }
 
 // traits are what the planners of this package read of every task.
@@ -111,7 +130,7 @@ type traits struct {
 
 // traitsOf returns nil for a task that the planners pass over.
 func traitsOf(view *api.Snapshot, t *api.Task) *traits {
-	if unlessPast(view, t) == nil {
+	if t == nil || isPast(view, t) {
 		return nil
 	}
 	return &traits{

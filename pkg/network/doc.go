@@ -15,5 +15,6 @@
 //	agent/follow.go                followManagers updates the node's view
 //	agent/network.go               the agent has its Planner compute the plan, and applies it with dataplane.Apply
 //
-// planner.go amends a node's last plan where that is enough. It relies on changes.go, which lists what this package reads of a task.
+// planner.go keeps each service's share of the last plan. changes.go says which shares are outdated, so it lists what this package
+// reads of a task.
 package network

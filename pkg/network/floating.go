@@ -42,12 +42,3 @@ func floatingAddresses(view *api.Snapshot) (list []netip.Addr) {
 	slices.SortFunc(list, netip.Addr.Compare)
 	return list
 }
-
-func hasFloating(view *api.Snapshot) bool {
-	for _, r := range view.Records {
-		if r.Kind == FloatingKind {
-			return true
-		}
-	}
-	return false
-}

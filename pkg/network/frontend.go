@@ -8,58 +8,91 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// frontends returns the virtual IPs and published ports of all services. A frontend without
-// backends refuses its clients, unless they wait. Host ports exist only on nodes with a backend or a successor.
-// A port on an address that no machine has gets no frontend.
-func frontends(view *api.Snapshot, in Input, networks numbers) []api.Frontend {
-	node := in.Node
-	from := ingress{view, node, in.Suspects, hasFloating(view)}
-	live, gaps := liveTasks(view), inGaps(view)
-	var out, early []api.Frontend
-	for _, svc := range api.Sorted(view.Services) {
-		affinity := from.balance(svc).Affinity == api.AffinityClient
-		if svc.VIP.IsValid() {
-			out = append(out, api.Frontend{
-				FrontendKey: api.FrontendKey{Addr: svc.VIP},
-				Service:     svc.Spec.Name,
-				Networks:    networks.ofService(svc),
-				Affinity:    affinity,
-				Backends:    from.backends(svc, api.Port{}, filter(live[svc.ID], hasProcess)),
-				Wait:        ClientWait(view, svc, gaps[svc.ID], ByVirtualIP),
-			})
-		}
-		for _, p := range svc.Ports {
-			if !hasAddress(view, in.Local, p) {
-				continue
-			}
-			tasks := filter(live[svc.ID], func(t *api.Task) bool {
-				return serves(t) && svc.Target(t, p) != 0 && (!p.Host || t.NodeID == node)
-			})
-			wait := portWait(view, svc, gaps[svc.ID], p, node)
-			if p.Host && len(tasks) == 0 && wait == 0 {
-				continue
-			}
-			list := &out
-			if p.Host && !slices.ContainsFunc(tasks, func(t *api.Task) bool { return hadPort(svc, t, p) }) {
-				list = &early
-			}
-			*list = append(*list, withLimit(&svc.Spec, p, api.Frontend{
-				FrontendKey: api.FrontendKey{Addr: hostOf(p), Port: p.Published, Protocol: p.Protocol},
-				Service:     svc.Spec.Name,
-				Host:        p.Host,
-				Affinity:    affinity,
-				DSR:         hasDSR(view, svc),
-				Allow:       p.Allow,
-				Backends:    from.backends(svc, p, tasks),
-				Wait:        wait,
-			}))
+// frontend is a service's claim to a virtual IP or a published port.
+type frontend struct {
+	api.Frontend
+	service api.ServiceID
+	// early: an update gives its old tasks a new host port, although another service may have it on their node. That
+	// service keeps it: the data plane would refuse a plan with both.
+	early bool
+}
+
+// compareFrontends puts the prevailing claim to each address and port first.
+func compareFrontends(a, b *frontend) int {
+	if a.FrontendKey != b.FrontendKey {
+		return cmp.Or(a.Addr.Compare(b.Addr), cmp.Compare(a.Port, b.Port), cmp.Compare(a.Protocol, b.Protocol))
+	}
+	switch {
+	case a.early == b.early:
+		return cmp.Compare(a.service, b.service)
+	case a.early:
+		return 1
+	}
+	return -1
+}
+
+// planFrontends replaces the frontends of the changed services.
+func (p *Planner) planFrontends(changed serviceSet) {
+	from := ingress{p.in.View, p.in.Node, p.in.Suspects, p.in.Local, len(p.result.Plan.Floating) > 0}
+	fresh := make(map[api.ServiceID][]frontend, len(changed))
+	for id := range changed {
+		fresh[id] = nil
+		if svc := p.in.View.Services[id]; svc != nil {
+			fresh[id] = from.frontends(svc, p.tasks.OfService(id), p.networks)
 		}
 	}
-	out = append(out, early...)
-	slices.SortStableFunc(out, compareFrontends)
-	// An update gives its old tasks a new host port early, although another service may have it on their node. That
-	// service keeps it: the data plane would refuse a plan with both.
-	return slices.CompactFunc(out, func(a, b api.Frontend) bool { return a.FrontendKey == b.FrontendKey })
+	if !p.frontends.replace(fresh, compareFrontends) {
+		return
+	}
+	all := slices.Grow([]api.Frontend(nil), len(p.frontends.all))
+	for _, f := range p.frontends.all {
+		if len(all) == 0 || all[len(all)-1].FrontendKey != f.FrontendKey {
+			all = append(all, f.Frontend)
+		}
+	}
+	p.result.Plan.Frontends = all
+}
+
+// frontends returns the virtual IP and the published ports of a service. A frontend without
+// backends refuses its clients, unless they wait. Host ports exist only on nodes with a backend or a successor.
+// A port on an address that no machine has gets no frontend.
+func (in ingress) frontends(svc *api.Service, tasks []*api.Task, networks numbers) (list []frontend) {
+	view, live := in.view, liveTasks(in.view, tasks)
+	affinity := in.balance(svc).Affinity == api.AffinityClient
+	if svc.VIP.IsValid() {
+		list = append(list, frontend{service: svc.ID, Frontend: api.Frontend{
+			FrontendKey: api.FrontendKey{Addr: svc.VIP},
+			Service:     svc.Spec.Name,
+			Networks:    networks.ofService(svc),
+			Affinity:    affinity,
+			Backends:    in.backends(svc, api.Port{}, filter(live, hasProcess)),
+			Wait:        ClientWait(view, svc, tasks, ByVirtualIP),
+		}})
+	}
+	for _, p := range svc.Ports {
+		if !hasAddress(view, in.local, p) {
+			continue
+		}
+		serving := filter(live, func(t *api.Task) bool {
+			return serves(t) && svc.Target(t, p) != 0 && (!p.Host || t.NodeID == in.node)
+		})
+		wait := portWait(view, svc, tasks, p, in.node)
+		if p.Host && len(serving) == 0 && wait == 0 {
+			continue
+		}
+		early := p.Host && !slices.ContainsFunc(serving, func(t *api.Task) bool { return hadPort(svc, t, p) })
+		list = append(list, frontend{service: svc.ID, early: early, Frontend: withLimit(&svc.Spec, p, api.Frontend{
+			FrontendKey: api.FrontendKey{Addr: hostOf(p), Port: p.Published, Protocol: p.Protocol},
+			Service:     svc.Spec.Name,
+			Host:        p.Host,
+			Affinity:    affinity,
+			DSR:         hasDSR(view, svc),
+			Allow:       p.Allow,
+			Backends:    in.backends(svc, p, serving),
+			Wait:        wait,
+		})})
+	}
+	return list
 }
 
 // withLimit returns a port's frontend with the port's own limit, or else with the service's.
@@ -69,10 +102,6 @@ func withLimit(spec *api.ServiceSpec, p api.Port, f api.Frontend) api.Frontend {
 		f.Exempt = spec.Exempt
 	}
 	return f
-}
-
-func compareFrontends(a, b api.Frontend) int {
-	return cmp.Or(a.Addr.Compare(b.Addr), cmp.Compare(a.Port, b.Port), cmp.Compare(a.Protocol, b.Protocol))
 }
 
 // hadPort reports whether a task's own version publishes a port on its node. The scheduler has then kept the port free.
@@ -87,7 +116,8 @@ type ingress struct {
 	view     *api.Snapshot
 	node     api.NodeID
 	suspects map[api.NodeID]bool
-	floating bool // the cluster has a floating address
+	local    []netip.Prefix // see Input
+	floating bool           // the cluster has a floating address
 }
 
 // backends returns the service's tasks as backends of a published port, or with the zero port of
@@ -170,7 +200,7 @@ func hostOf(p api.Port) netip.Addr { return cmp.Or(p.OnlyAt(), netip.IPv4Unspeci
 // numbers are the numbers of networks.
 type numbers struct {
 	of     map[string]uint32 // by name
-	routed []uint32          // of all services with routes and of their tasks, ascending
+	routed []uint32          // those of the front door, ascending: see planRouted
 }
 
 func networkNumbers(view *api.Snapshot) numbers {
@@ -178,8 +208,12 @@ func networkNumbers(view *api.Snapshot) numbers {
 	for _, n := range view.Networks {
 		m.of[n.Name] = n.Number
 	}
-	m.routed = routedNetworks(view, m)
 	return m
+}
+
+func (m numbers) isRouted(number uint32) bool {
+	_, found := slices.BinarySearch(m.routed, number)
+	return found
 }
 
 // ofService returns the numbers of a service's networks, ascending.
@@ -190,6 +224,5 @@ func (m numbers) ofService(svc *api.Service) []uint32 {
 			out = append(out, n)
 		}
 	}
-	slices.Sort(out)
-	return slices.Compact(out)
+	return ascending(out)
 }

@@ -17,30 +17,28 @@ func networksOfStack(view *api.Snapshot, stack string) []*api.Network {
 	})
 }
 
-// addNodes adds the services in the nodes' network to the names of their stacks' networks, with the
-// addresses of the nodes whose tasks the name reaches. Internal networks cannot reach nodes.
-func addNodes(names map[uint32]map[string][]*api.Named, view *api.Snapshot) {
-	live := map[api.ServiceID][]*api.Task{}
-	for _, t := range view.Tasks {
-		if !t.Endpoint.Addr.IsValid() && isLive(view, t) {
-			live[t.ServiceID] = append(live[t.ServiceID], t)
+// networksWithNodes returns the networks on which a service in the nodes' network has its names: those of its stack.
+// Internal networks cannot reach nodes.
+func networksWithNodes(view *api.Snapshot, svc *api.Service) (list []uint32) {
+	if svc.Spec.Task.NetworkMode != api.NetworkHost {
+		return nil
+	}
+	for _, n := range networksOfStack(view, svc.Stack) {
+		if !n.Internal {
+			list = append(list, n.Number)
 		}
 	}
-	for _, svc := range api.Sorted(view.Services) {
-		if svc.Spec.Task.NetworkMode != api.NetworkHost {
-			continue
-		}
-		var addrs []netip.Addr
-		for _, t := range reached(live[svc.ID]) {
-			addrs = append(addrs, view.Nodes[t.NodeID].Addr)
-		}
-		slices.SortFunc(addrs, netip.Addr.Compare)
-		addrs = slices.Compact(addrs)
-		named := &api.Named{Service: svc.ID, Name: strings.ToLower(svc.Spec.Name), Stack: svc.Stack, Addrs: addrs, Tasks: addrs}
-		for _, n := range networksOfStack(view, svc.Stack) {
-			if !n.Internal {
-				addNames(names[n.Number], named, svc.Spec.Alias, nil)
-			}
-		}
+	return list
+}
+
+// nodesNamed returns what the names of a service in the nodes' network stand for: the nodes whose tasks they reach.
+func nodesNamed(view *api.Snapshot, svc *api.Service, tasks []*api.Task) *api.Named {
+	live := filter(tasks, func(t *api.Task) bool { return !t.Endpoint.Addr.IsValid() && isLive(view, t) })
+	var addrs []netip.Addr
+	for _, t := range reached(live) {
+		addrs = append(addrs, view.Nodes[t.NodeID].Addr)
 	}
+	slices.SortFunc(addrs, netip.Addr.Compare)
+	addrs = slices.Compact(addrs)
+	return &api.Named{Service: svc.ID, Name: strings.ToLower(svc.Spec.Name), Stack: svc.Stack, Addrs: addrs, Tasks: addrs}
 }

@@ -15,31 +15,39 @@ type hostnames struct {
 	best map[*api.Named]rank
 }
 
-// addHostnames sets the zone's Hosts and Reverse. Live has the live tasks, and asking is the result of askingNetworks.
+// addTasks adds the names of a service's live tasks to some networks of the zone.
 //
 // A task's own names do not depend on the other replicas. So a member that joins a group is found while it starts.
-func addHostnames(z *api.Zone, view *api.Snapshot, live map[api.ServiceID][]*api.Task, networks numbers, asking map[uint32]bool) {
-	z.Hosts, z.Reverse = map[uint32]map[string][]*api.Named{}, map[netip.Addr][]string{}
-	h := hostnames{z, map[*api.Named]rank{}}
-	for _, svc := range api.Sorted(view.Services) {
-		for _, t := range live[svc.ID] {
-			addr := t.Endpoint.Addr
-			for i, name := range GivenNames(svc, t, view.Nodes[t.NodeID]) {
-				h.add(name, svc.Stack, t, networks.ofService(svc))
-				if i == 0 {
-					z.Reverse[addr] = []string{name}
-				}
-			}
-			// Every task has these names. To keep the zone small, only networks with a task on this node get them.
-			shared := slices.DeleteFunc(slices.Clone(networksOf(view, t, networks)), func(n uint32) bool { return !asking[n] })
-			if len(shared) == 0 {
-				continue
-			}
-			for _, name := range defaultNames(svc, t) {
-				h.add(strings.ToLower(name), svc.Stack, t, shared)
-			}
-			z.Reverse[addr] = append(z.Reverse[addr], strings.ToLower(t.ID.Hostname()))
+func (h hostnames) addTasks(view *api.Snapshot, svc *api.Service, live []*api.Task, networks numbers, on map[uint32]bool) {
+	ofService := among(networks.ofService(svc), on)
+	for _, t := range live {
+		h.addTask(GivenNames(svc, t, view.Nodes[t.NodeID]), svc.Stack, t, ofService)
+		h.addTask(defaultNames(svc, t), svc.Stack, t, among(hostnameNetworks(view, t, networks), on))
+	}
+}
+
+// hostnameNetworks returns the networks on which a task has its default names.
+func hostnameNetworks(view *api.Snapshot, t *api.Task, networks numbers) []uint32 {
+	if view.Services[t.ServiceID].IsDoor() {
+		return []uint32{api.DoorNetwork}
+	}
+	return networksOf(view, t, networks)
+}
+
+// addTask gives a task some names on these networks. The first name also answers reverse lookups.
+func (h hostnames) addTask(names []string, stack string, t *api.Task, networks []uint32) {
+	if len(names) == 0 {
+		return
+	}
+	for _, name := range names {
+		h.add(strings.ToLower(name), stack, t, networks)
+	}
+	for _, number := range networks {
+		if h.zone.Pointers[number] == nil {
+			h.zone.Pointers[number] = map[netip.Addr][]string{}
 		}
+		pointers := h.zone.Pointers[number]
+		pointers[t.Endpoint.Addr] = append(pointers[t.Endpoint.Addr], strings.ToLower(names[0]))
 	}
 }
 

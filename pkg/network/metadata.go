@@ -32,13 +32,13 @@ func metadataRanges() []netip.Prefix {
 	return ranges
 }
 
-// confinedTasks returns the addresses of a node's tasks that may not call a metadata service, sorted.
-func confinedTasks(view *api.Snapshot, node api.NodeID) (addrs []netip.Addr) {
+// confinedTasks returns the addresses of the node's own tasks that may not call a metadata service, sorted.
+func confinedTasks(view *api.Snapshot, own []*api.Task) (addrs []netip.Addr) {
 	if len(ConfinedStacks.Encoded(view)) == 0 {
 		return nil
 	}
-	for _, t := range view.Tasks {
-		if t.NodeID == node && hasEndpoint(t) && mayBeConfined(view, t) {
+	for _, t := range own {
+		if hasEndpoint(t) && mayBeConfined(view, t) {
 			addrs = append(addrs, t.Endpoint.Addr)
 		}
 	}

@@ -1,61 +1,162 @@
 package network
 
 import (
+	"maps"
 	"net/netip"
+	"slices"
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// Names computes the zone of a node's name server.
+// Names computes the zone of a node's name server. It has the names of only those networks on which a task of the node may ask.
 func Names(view *api.Snapshot, node api.NodeID) api.Zone {
-	view = withDeparting(view)
+	r, _ := new(Planner).Plan(Input{View: view, Node: node})
+	return r.Zone
+}
+
+// emptyZone returns a zone without clients and names.
+func emptyZone(view *api.Snapshot) api.Zone {
 	z := api.Zone{
-		Tasks:    map[api.TaskID]netip.Addr{},
-		Clients:  map[netip.Addr]api.NameClient{},
 		Networks: map[string]uint32{},
 		Names:    map[uint32]map[string][]*api.Named{},
+		Hosts:    map[uint32]map[string][]*api.Named{},
+		Pointers: map[uint32]map[netip.Addr][]string{},
 	}
 	if view.Cluster != nil {
 		z.Pool, _ = netip.ParsePrefix(view.Cluster.Pool) // without a valid pool there are no addresses
 		z.Pool6 = api.Pool6(view.Cluster.ID)
 	}
-	networks := networkNumbers(view)
-	for _, t := range located(view) {
-		if t.NodeID == node {
-			z.Tasks[t.ID] = t.Endpoint.Addr
-			z.Clients[t.Endpoint.Addr] = nameClient(view, t, networks)
+	for _, n := range view.Networks {
+		if n.Number != 0 {
+			z.Networks[strings.ToLower(n.Name)] = n.Number
 		}
 	}
-	for _, reach := range reaches(view, node) {
+	return z
+}
+
+// planZone replaces the zone's clients, and the names on the networks of the changed services.
+func (p *Planner) planZone(c changes) {
+	if c.specs {
+		setRoutes(&p.result.Zone, p.in.View, p.in.Node)
+		p.doorAsks = hasForwardAuth(p.in.View)
+	}
+	p.planClients()
+	outdated := map[uint32]bool{}
+	for id := range c.services {
+		list := p.namedNetworks(id)
+		for _, number := range slices.Concat(p.named[id], list) {
+			outdated[number] = true
+		}
+		setNetworks(p.named, id, list)
+	}
+	missing := p.keepNames(p.askingNetworks(), outdated)
+	hosts := hostnames{&p.result.Zone, map[*api.Named]rank{}}
+	for _, id := range p.servicesOn(missing) {
+		svc := p.in.View.Services[id]
+		live := liveTasks(p.in.View, p.tasks.OfService(id))
+		p.addService(svc, live, missing)
+		hosts.addTasks(p.in.View, svc, live, p.networks, missing)
+	}
+}
+
+// planClients needs the plan's rules.
+func (p *Planner) planClients() {
+	z := &p.result.Zone
+	z.Tasks, z.Clients = map[api.TaskID]netip.Addr{}, map[netip.Addr]api.NameClient{}
+	for _, t := range located(p.in.View, p.ownTasks()) {
+		z.Tasks[t.ID] = t.Endpoint.Addr
+		z.Clients[t.Endpoint.Addr] = nameClient(p.in.View, t, p.networks)
+	}
+	for _, reach := range p.result.Plan.Rules.Reaches {
 		for _, task := range reach.Tasks {
 			client := z.Clients[task]
 			client.Reach = reach
 			z.Clients[task] = client
 		}
 	}
-	for _, n := range view.Networks {
-		if n.Number != 0 {
-			z.Names[n.Number] = map[string][]*api.Named{}
-			z.Networks[strings.ToLower(n.Name)] = n.Number
-		}
-	}
-	addNetworkNames(&z, view, networks, askingNetworks(&z, view))
-	addRoutes(&z, view, node)
-	return z
 }
 
-// addNetworkNames sets the zone's Hosts and Reverse, and fills the networks that are in its Names.
-func addNetworkNames(z *api.Zone, view *api.Snapshot, networks numbers, asking map[uint32]bool) {
-	live := liveTasks(view)
-	for _, svc := range api.Sorted(view.Services) {
-		named := serviceNamed(svc, live[svc.ID])
-		for _, name := range svc.Spec.Networks {
-			addNames(z.Names[networks.of[name]], named, svc.Spec.Alias, svc.Spec.NetworkAliases[name])
+// askingNetworks returns the networks of the zone's Clients. The front door is on the networks of all routes, but calls
+// tasks by address. So its networks count only if it may have to look up a server of forward_auth.
+func (p *Planner) askingNetworks() map[uint32]bool {
+	view, z := p.in.View, &p.result.Zone
+	asking := map[uint32]bool{}
+	for id, addr := range z.Tasks {
+		if p.doorAsks || !view.Services[view.Tasks[id].ServiceID].IsDoor() {
+			for _, number := range z.Clients[addr].Networks {
+				asking[number] = true
+			}
 		}
 	}
-	addNodes(z.Names, view)
-	addHostnames(z, view, live, networks, asking)
+	return asking
+}
+
+// keepNames keeps the names of the asking networks that are not outdated. It returns the other asking networks, which are empty now.
+func (p *Planner) keepNames(asking, outdated map[uint32]bool) (missing map[uint32]bool) {
+	z := &p.result.Zone
+	z.Names, z.Hosts, z.Pointers = maps.Clone(z.Names), maps.Clone(z.Hosts), maps.Clone(z.Pointers)
+	for number := range z.Names {
+		if outdated[number] || !asking[number] {
+			delete(z.Names, number)
+			delete(z.Hosts, number)
+			delete(z.Pointers, number)
+		}
+	}
+	missing = map[uint32]bool{}
+	for number := range asking {
+		if z.Names[number] == nil {
+			missing[number] = true
+			z.Names[number] = map[string][]*api.Named{}
+		}
+	}
+	return missing
+}
+
+// namedNetworks returns the networks on which a service or its tasks may have names.
+func (p *Planner) namedNetworks(id api.ServiceID) []uint32 {
+	svc := p.in.View.Services[id]
+	if svc == nil {
+		return nil
+	}
+	list := append(p.networks.ofService(svc), networksWithNodes(p.in.View, svc)...)
+	for _, t := range liveTasks(p.in.View, p.tasks.OfService(id)) { // an old task stays on a network that its service has left
+		list = append(list, hostnameNetworks(p.in.View, t, p.networks)...)
+	}
+	return ascending(list)
+}
+
+// servicesOn returns the services that may have names on the networks, sorted.
+func (p *Planner) servicesOn(networks map[uint32]bool) (ids []api.ServiceID) {
+	if len(networks) == 0 {
+		return nil
+	}
+	for id, list := range p.named {
+		if slices.ContainsFunc(list, func(number uint32) bool { return networks[number] }) {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// addService adds the names of a service to some networks of the zone.
+func (p *Planner) addService(svc *api.Service, live []*api.Task, on map[uint32]bool) {
+	view, z, tasks := p.in.View, &p.result.Zone, p.tasks.OfService(svc.ID)
+	named := serviceNamed(svc, live)
+	for _, name := range svc.Spec.Networks {
+		if number := p.networks.of[name]; on[number] {
+			addNames(z.Names[number], named, svc.Spec.Alias, svc.Spec.NetworkAliases[name])
+		}
+	}
+	for _, number := range among(networksWithNodes(view, svc), on) {
+		addNames(z.Names[number], nodesNamed(view, svc, tasks), svc.Spec.Alias, nil)
+	}
+}
+
+// among returns the networks of a list that are in a set.
+func among(list []uint32, set map[uint32]bool) []uint32 {
+	return slices.DeleteFunc(slices.Clone(list), func(number uint32) bool { return !set[number] })
 }
 
 func nameClient(view *api.Snapshot, t *api.Task, networks numbers) api.NameClient {
@@ -64,6 +165,9 @@ func nameClient(view *api.Snapshot, t *api.Task, networks numbers) api.NameClien
 		Stack:    t.Stack,
 		Inside:   !outside(view, t.Networks),
 		Search:   t.Spec.Options().DNSSearch,
+	}
+	if slices.ContainsFunc(c.Networks, networks.isRouted) {
+		c.Networks = slices.Concat(c.Networks, []uint32{api.DoorNetwork})
 	}
 	if t.Spec.Attended != nil {
 		c.Stack = t.Spec.Attended.Stack
@@ -105,11 +209,8 @@ func serviceNamed(svc *api.Service, tasks []*api.Task) *api.Named {
 	return named
 }
 
-// addNames adds a service with its name and aliases to the names of a network. These are nil if the zone lacks the network.
+// addNames adds a service with its name and aliases to the names of a network.
 func addNames(names map[string][]*api.Named, named *api.Named, alias string, aliases []string) {
-	if names == nil {
-		return
-	}
 	add := func(name string) {
 		list := names[name]
 		if name != "" && (len(list) == 0 || list[len(list)-1] != named) { // an alias may repeat a name

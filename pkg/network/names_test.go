@@ -62,7 +62,7 @@ func TestNames(t *testing.T) {
 		},
 		Pool6: api.Pool6("c1"),
 	}
-	if diff := cmp.Diff(want, Names(snap, "a"), byValue, cmpopts.IgnoreFields(api.Zone{}, "Hosts", "Reverse")); diff != "" {
+	if diff := cmp.Diff(want, Names(snap, "a"), byValue, cmpopts.IgnoreFields(api.Zone{}, "Hosts", "Pointers")); diff != "" {
 		t.Errorf("zone (-want +got):\n%s", diff)
 	}
 }
@@ -89,6 +89,22 @@ func TestAlone(t *testing.T) {
 	}
 }
 
+// givenHosts returns the Hosts of node a, without the names that every task has.
+func givenHosts(snap *api.Snapshot) map[uint32]map[string][]*api.Named {
+	hosts := Names(snap, "a").Hosts
+	for number, names := range hosts {
+		for _, t := range snap.Tasks {
+			for _, name := range defaultNames(snap.Services[t.ServiceID], t) {
+				delete(names, CanonicalName(name))
+			}
+		}
+		if len(names) == 0 {
+			delete(hosts, number)
+		}
+	}
+	return hosts
+}
+
 // Hostnames of tasks resolve, for each stack to its own tasks.
 func TestHostnames(t *testing.T) {
 	snap := blog()
@@ -102,7 +118,7 @@ func TestHostnames(t *testing.T) {
 		1: {"web-1.example": {{Stack: "shop", Addrs: ips("10.128.0.20")}, one[0]}, "web-2.example": two},
 		2: {"web-1.example": one, "web-2.example": two},
 	}
-	if diff := cmp.Diff(want, Names(snap, "idle").Hosts, byValue); diff != "" {
+	if diff := cmp.Diff(want, givenHosts(snap), byValue); diff != "" {
 		t.Errorf("hosts (-want +got):\n%s", diff)
 	}
 }
@@ -112,7 +128,7 @@ func TestDomainname(t *testing.T) {
 	snap := blog()
 	task := &snap.Services["db"].Spec.Task
 	task.Hostname, task.Container = "mail", &api.ContainerOptions{Domainname: "Example.test"}
-	hosts := Names(snap, "idle").Hosts[1]
+	hosts := givenHosts(snap)[1]
 	if len(hosts["mail"]) != 1 || !cmp.Equal(hosts["mail"], hosts["mail.example.test"], byValue) {
 		t.Errorf("hosts: %v", hosts)
 	}
@@ -137,7 +153,7 @@ func TestHostnamesBeforeReady(t *testing.T) {
 	want := map[uint32]map[string][]*api.Named{2: {
 		"broker-1": {{Addrs: ips("10.128.0.11", "10.128.0.12")}}, "broker-2": {{Addrs: ips("10.128.0.13")}}, "broker-4": {{Addrs: ips("10.128.0.15")}},
 	}}
-	if diff := cmp.Diff(want, Names(snap, "idle").Hosts, byValue); diff != "" {
+	if diff := cmp.Diff(want, givenHosts(snap), byValue); diff != "" {
 		t.Errorf("hosts (-want +got):\n%s", diff)
 	}
 }
@@ -160,21 +176,20 @@ func TestDefaultHostnames(t *testing.T) {
 	at := func(addr string) []*api.Named { return []*api.Named{{Stack: "blog", Addrs: ips(addr)}} }
 	want := api.Zone{
 		Hosts: map[uint32]map[string][]*api.Named{
-			1: {"primary": {{Addrs: ips("10.128.0.20")}}}, // no task on the node needs the other names of this network
-			2: {
+			2: { // no task on the node needs the names of the other network
 				"ready6789012": at("10.128.0.11"), "blog_web.1": at("10.128.0.11"), "blog-web-1": at("10.128.0.11"), "next": at("10.128.0.12"),
 				"late": at("10.128.0.13"), "blog_web.2": at("10.128.0.13"), "blog-web-2": at("10.128.0.13"),
 			},
 		},
-		Reverse: map[netip.Addr][]string{
-			ip("10.128.0.11"): {"ready6789012"}, ip("10.128.0.12"): {"next"}, ip("10.128.0.13"): {"late"}, ip("10.128.0.20"): {"primary"},
-		},
+		Pointers: map[uint32]map[netip.Addr][]string{2: {
+			ip("10.128.0.11"): {"ready6789012"}, ip("10.128.0.12"): {"next"}, ip("10.128.0.13"): {"late"},
+		}},
 	}
 	got := Names(snap, "a")
-	if diff := cmp.Diff(want, api.Zone{Hosts: got.Hosts, Reverse: got.Reverse}, byValue); diff != "" {
+	if diff := cmp.Diff(want, api.Zone{Hosts: got.Hosts, Pointers: got.Pointers}, byValue); diff != "" {
 		t.Errorf("zone (-want +got):\n%s", diff)
 	}
-	if diff := cmp.Diff([]string{"primary", "d1"}, Names(snap, "b").Reverse[ip("10.128.0.20")]); diff != "" {
+	if diff := cmp.Diff([]string{"primary", "d1"}, Names(snap, "b").Pointers[1][ip("10.128.0.20")]); diff != "" {
 		t.Errorf("names of the database (-want +got):\n%s", diff)
 	}
 }

@@ -16,13 +16,13 @@ import (
 // does not suspect itself. The absent tasks of a node that is down are treated alike, until the node
 // counts as dead.
 func Plan(view *api.Snapshot, node api.NodeID, suspects map[api.NodeID]bool, links map[api.TaskID]int) api.NetworkPlan {
-	return wholePlan(Input{View: view, Node: node, Suspects: suspects, Links: links}, new(ListReader))
+	r, _ := new(Planner).Plan(Input{View: view, Node: node, Suspects: suspects, Links: links})
+	return r.Plan
 }
 
-// wholePlan is Plan with a reader that may know the lists already.
-func wholePlan(in Input, lists *ListReader) api.NetworkPlan {
-	view, node := withDeparting(in.View), in.Node
-	plan := api.NetworkPlan{Generation: view.Index, Node: node}
+// emptyPlan returns a node's plan without endpoints, frontends and rules.
+func emptyPlan(view *api.Snapshot, node api.NodeID) api.NetworkPlan {
+	plan := api.NetworkPlan{Node: node}
 	if self := view.Nodes[node]; self != nil {
 		plan.Underlay = self.Addr
 	}
@@ -44,19 +44,41 @@ func wholePlan(in Input, lists *ListReader) api.NetworkPlan {
 	}
 	slices.SortStableFunc(plan.Members, func(a, b api.Member) int { return a.Addr.Compare(b.Addr) })
 	plan.Floating = floatingAddresses(view)
-
-	names := networkNumbers(view)
-	for _, t := range located(view) {
-		e := endpointOf(view, t, names)
-		if t.NodeID == node {
-			e.IfIndex = in.Links[t.ID]
-		}
-		plan.Endpoints = append(plan.Endpoints, e)
-	}
-	plan.Frontends = frontends(view, in, names)
-	plan.Rules = rules(view, node, in.Links)
-	plan.Rules.Lists = usedLists(&plan, view, lists)
 	return plan
+}
+
+// endpoint is an endpoint with its task, which decides the order if two tasks have one address.
+type endpoint struct {
+	api.PlanEndpoint
+	task api.TaskID
+}
+
+func compareEndpoints(a, b *endpoint) int {
+	return cmp.Or(a.Addr.Compare(b.Addr), cmp.Compare(a.task, b.task))
+}
+
+// planEndpoints replaces the endpoints of the changed services.
+func (p *Planner) planEndpoints(changed serviceSet) {
+	fresh := make(map[api.ServiceID][]endpoint, len(changed))
+	for id := range changed {
+		var list []endpoint
+		for _, t := range located(p.in.View, p.tasks.OfService(id)) {
+			e := endpointOf(p.in.View, t, p.networks)
+			if t.NodeID == p.in.Node {
+				e.IfIndex = p.in.Links[t.ID]
+			}
+			list = append(list, endpoint{e, t.ID})
+		}
+		fresh[id] = list
+	}
+	if !p.endpoints.replace(fresh, compareEndpoints) {
+		return
+	}
+	all := slices.Grow([]api.PlanEndpoint(nil), len(p.endpoints.all))
+	for _, e := range p.endpoints.all {
+		all = append(all, e.PlanEndpoint)
+	}
+	p.result.Plan.Endpoints = all
 }
 
 func endpointOf(view *api.Snapshot, t *api.Task, names numbers) api.PlanEndpoint {
@@ -91,14 +113,9 @@ func isLocated(view *api.Snapshot, t *api.Task) bool {
 	return hasEndpoint(t) && HasAddr(view.Nodes[t.NodeID])
 }
 
-// located returns the located tasks, sorted by IP.
-func located(view *api.Snapshot) []*api.Task {
-	var tasks []*api.Task
-	for _, t := range view.Tasks {
-		if isLocated(view, t) {
-			tasks = append(tasks, t)
-		}
-	}
+// located returns the located ones of some tasks, sorted by IP.
+func located(view *api.Snapshot, tasks []*api.Task) []*api.Task {
+	tasks = filter(tasks, func(t *api.Task) bool { return isLocated(view, t) })
 	slices.SortFunc(tasks, func(a, b *api.Task) int {
 		if order := a.Endpoint.Addr.Compare(b.Endpoint.Addr); order != 0 {
 			return order

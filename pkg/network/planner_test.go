@@ -52,17 +52,23 @@ func oneOf[T any](random *rand.Rand, values ...T) T { return values[random.IntN(
 
 // anyChange changes one field of one object, or deletes a task.
 func anyChange(random *rand.Rand, snap *api.Snapshot) api.Change {
+	if random.IntN(4) == 0 {
+		return anyChangeOfAService(random, snap)
+	}
 	all := richBlog().Tasks
 	id := oneOf(random, api.SortedKeys(all)...)
 	if snap.Tasks[id] == nil {
 		return api.Change{Task: all[id]}
 	}
-	t, node, svc, cluster := *snap.Tasks[id], *snap.Nodes["b"], *snap.Services["web"], *snap.Cluster
+	t, node, svc, cluster := *snap.Tasks[id], *snap.Nodes["b"], *richBlog().Services["web"], *snap.Cluster
+	if web := snap.Services["web"]; web != nil {
+		svc = *web
+	}
 	c := api.Change{Task: &t}
 	oneOf(random,
 		func() { c = api.DeleteTask(&t) },
 		func() { t.Meta.Modified++ },
-		func() { t.ServiceID = oneOf(random, api.SortedKeys(snap.Services)...) },
+		func() { t.ServiceID = oneOf(random, api.SortedKeys(richBlog().Services)...) },
 		func() { t.ServiceName = oneOf(random, "one", "other") },
 		func() { t.Stack = oneOf(random, "blog", "shop") },
 		func() { t.Slot = random.IntN(3) },
@@ -105,10 +111,59 @@ func anyChange(random *rand.Rand, snap *api.Snapshot) api.Change {
 	return c
 }
 
-// Whatever a planner skips or amends, its result is the whole plan, and its earlier results stay as they were.
+// anyChangeOfAService changes one field of a service, deletes it, lets it depart, or creates it again.
+func anyChangeOfAService(random *rand.Rand, snap *api.Snapshot) api.Change {
+	all := richBlog().Services
+	id := oneOf(random, api.SortedKeys(all)...)
+	if snap.Services[id] == nil {
+		cluster := *snap.Cluster
+		cluster.Departing = []api.Departing{{ID: id, Name: all[id].Spec.Name, VIP: all[id].VIP, Networks: all[id].Spec.Networks}}
+		if len(snap.Cluster.Departing) > 0 {
+			cluster.Departing = nil
+		}
+		return oneOf(random, api.Change{Service: all[id]}, api.Change{Cluster: &cluster})
+	}
+	svc := *snap.Services[id]
+	c := api.Change{Service: &svc}
+	oneOf(random,
+		func() { c.Delete = len(snap.Cluster.Departing) == 0 },
+		func() { svc.Spec.Networks = oneOf(random, nil, []string{"blog_front"}, []string{"blog_back"}) },
+		func() { svc.Spec.Alias = oneOf(random, "web", "other") },
+		func() { svc.Spec.Replicas = random.IntN(3) },
+		func() { svc.GaveRoutes = !svc.GaveRoutes },
+		func() { svc.Spec.HTTP = oneOf(random, nil, []api.HTTPRoute{{Host: "wiki.lan"}}) },
+		func() {
+			svc.Spec.HTTP = []api.HTTPRoute{{Host: "a.example.com", ForwardAuth: &api.ForwardAuth{URL: "http://web"}}}
+		},
+		func() {
+			svc.Ports = []api.Port{{Published: 8080, Target: 80, Protocol: api.TCP, Host: random.IntN(2) == 0}}
+		},
+	)()
+	return c
+}
+
+// nextInput returns the input after some changes. Now and then, the view is a whole new one, as from another manager.
+func nextInput(random *rand.Rand, in Input) Input {
+	for range 1 + random.IntN(2) {
+		in.View = in.View.With([]api.Change{anyChange(random, in.View)})
+	}
+	switch v := in.View; random.IntN(20) {
+	case 0:
+		whole := api.Snapshot{Cluster: v.Cluster, Nodes: v.Nodes, Services: v.Services, Tasks: v.Tasks, Networks: v.Networks, Records: v.Records}
+		in.View = whole.With([]api.Change{{}})
+	case 1:
+		in.Suspects = map[api.NodeID]bool{"b": random.IntN(2) == 0}
+	case 2, 3:
+		in.Links = map[api.TaskID]int{oneOf[api.TaskID](random, "w1", "w5", "f1", "unknown"): 7, "d1": 8 + random.IntN(2)}
+	}
+	return in
+}
+
+// Whatever a planner skips, its result is the plan from nothing, and its earlier results stay as they were.
 func TestPlannerAgreesWithTheWholePlan(t *testing.T) {
 	whole := func(in Input) Result {
-		return Result{Plan(in.View, in.Node, in.Suspects, in.Links), Names(in.View, in.Node)}
+		r, _ := new(Planner).Plan(in)
+		return r
 	}
 	var skipped, amended int
 	for seed := range uint64(300) {
@@ -120,7 +175,9 @@ func TestPlannerAgreesWithTheWholePlan(t *testing.T) {
 		var planner Planner
 		var last, lastWanted Result
 		for step := range 30 {
-			for range 1 + random.IntN(2) {
+			stored := nextInput(random, in)
+			in = stored
+			if random.IntN(10) == 0 { // what gossip says is in one view only
 				in.View = in.View.With([]api.Change{anyChange(random, in.View)})
 			}
 			got, changed := planner.Plan(in)
@@ -137,6 +194,7 @@ func TestPlannerAgreesWithTheWholePlan(t *testing.T) {
 			case step > 0 && &got.Plan.Members[0] == &last.Plan.Members[0]:
 				amended++
 			}
+			in = stored
 			last, lastWanted = got, want
 		}
 	}
@@ -165,22 +223,34 @@ func stacks(count int) *api.Snapshot {
 	return snap.With([]api.Change{{}}) // begins a lineage
 }
 
-// The step of a remote task allocates hardly more objects in a cluster that is a hundred times as large.
-func TestAllocationsOfAStep(t *testing.T) {
-	allocations := func(count int) float64 {
-		ready := stacks(count)
-		draining := *ready.Tasks["s0.1"]
-		draining.Endpoint.State = api.EndpointDraining
-		views := []*api.Snapshot{ready, ready.With([]api.Change{{Task: &draining}})}
-		var planner Planner
-		return testing.AllocsPerRun(10, func() {
-			for _, view := range views {
-				planner.Plan(Input{View: view, Node: "a"})
-			}
-		})
+// A change allocates hardly more objects in a cluster that is a hundred times as large.
+func TestAllocationsOfAChange(t *testing.T) {
+	drain := func(id api.TaskID) func(*api.Snapshot) api.Change {
+		return func(snap *api.Snapshot) api.Change {
+			draining := *snap.Tasks[id]
+			draining.Endpoint.State = api.EndpointDraining
+			return api.Change{Task: &draining}
+		}
 	}
-	if small, large := allocations(10), allocations(1000); large > 1.5*small {
-		t.Errorf("%v allocations with 1,000 stacks, and %v with 10", large, small)
+	for name, change := range map[string]func(*api.Snapshot) api.Change{
+		"a remote task drains": drain("s0.1"),
+		"an own task drains":   drain("s0.0"),
+		"a task is deleted":    func(snap *api.Snapshot) api.Change { return api.DeleteTask(snap.Tasks["s0.1"]) },
+		"a service is deleted": func(snap *api.Snapshot) api.Change { return api.Change{Service: snap.Services["s1"], Delete: true} },
+	} {
+		allocations := func(count int) float64 {
+			before := stacks(count)
+			views := []*api.Snapshot{before, before.With([]api.Change{change(before)})}
+			var planner Planner
+			return testing.AllocsPerRun(10, func() {
+				for _, view := range views {
+					planner.Plan(Input{View: view, Node: "a"})
+				}
+			})
+		}
+		if small, large := allocations(10), allocations(1000); large > 1.5*small {
+			t.Errorf("%s: %v allocations with 1,000 stacks, and %v with 10", name, large, small)
+		}
 	}
 }
 
@@ -220,11 +290,31 @@ func TestStepsOfARemoteTask(t *testing.T) {
 func TestTheFrontDoorNeedsNoNamesOfTasks(t *testing.T) {
 	snap := richBlog()
 	maps.DeleteFunc(snap.Tasks, func(id api.TaskID, t *api.Task) bool { return t.NodeID == "a" && id != "f1" })
-	if owners := Names(snap, "a").Hosts[2]["blog_web.1"]; owners != nil {
-		t.Errorf("a node with only a front door has the name of a slot: %+v", owners[0])
+	if zone := Names(snap, "a"); len(zone.Names)+len(zone.Hosts) > 0 {
+		t.Errorf("a node with only a front door has names: %v, %v", zone.Names, zone.Hosts)
 	}
 	snap.Services["web"].Spec.HTTP[0].ForwardAuth = &api.ForwardAuth{URL: "http://blog-web-1/auth"}
 	if Names(snap, "a").Hosts[2]["blog-web-1"] == nil {
 		t.Error("the front door cannot look up the server of forward_auth")
+	}
+}
+
+// The zone has the name of each front door once, for the clients on networks with a route.
+func TestNamesOfFrontDoors(t *testing.T) {
+	snap := richBlog()
+	snap.Services["web"].Spec.Networks = []string{"blog_front"}
+	for _, t := range snap.Tasks {
+		if t.ServiceID == "web" {
+			t.Networks = []api.NetworkID{"front"}
+		}
+	}
+	zone := Names(snap, "a")
+	if zone.Hosts[2]["f2"] != nil || zone.Hosts[api.DoorNetwork]["f2"] == nil || zone.Pointers[api.DoorNetwork][ip("10.128.0.31")] == nil {
+		t.Errorf("the front door's name is not on its own network alone: %v", zone.Hosts)
+	}
+	for task, want := range map[api.TaskID][]uint32{"w1": {2, api.DoorNetwork}, "d1": {1}} {
+		if diff := cmp.Diff(want, zone.Clients[zone.Tasks[task]].Networks); diff != "" {
+			t.Errorf("networks of %s (-want +got):\n%s", task, diff)
+		}
 	}
 }

@@ -61,15 +61,9 @@ func isLive(view *api.Snapshot, t *api.Task) bool {
 	return t.Status.State != api.TaskPending && !t.HasEnded()
 }
 
-// liveTasks returns the live tasks with an address, by service, sorted by address.
-func liveTasks(view *api.Snapshot) map[api.ServiceID][]*api.Task {
-	out := map[api.ServiceID][]*api.Task{}
-	for _, t := range located(view) {
-		if isLive(view, t) {
-			out[t.ServiceID] = append(out[t.ServiceID], t)
-		}
-	}
-	return out
+// liveTasks returns the live ones of some tasks that have an address, sorted by address.
+func liveTasks(view *api.Snapshot, tasks []*api.Task) []*api.Task {
+	return filter(located(view, tasks), func(t *api.Task) bool { return isLive(view, t) })
 }
 
 // serves reports whether a live task is ready or draining. Only such tasks get clients from outside.

@@ -72,6 +72,7 @@ func TestWhichTasksANameReaches(t *testing.T) {
 				}
 			}
 			snap.Services["web"].Spec.EndpointMode = api.EndpointDNSRR
+			snap.Tasks["client"] = task("client", "db", "a", "10.128.0.20", api.EndpointReady, "front")
 			named := Names(snap, "a").Names[2]["web"][0]
 			for _, addr := range named.Addrs {
 				got.Names = append(got.Names, slot(addr))

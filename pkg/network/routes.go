@@ -1,63 +1,86 @@
 package network
 
 import (
+	"net/netip"
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// routedNetworks returns the numbers of the networks that the front door is on, ascending: the networks of all
-// services with routes, and of their tasks.
-func routedNetworks(view *api.Snapshot, names numbers) []uint32 {
-	var routed []uint32
-	for _, svc := range view.Services {
-		if len(svc.Spec.HTTP) > 0 || svc.GaveRoutes {
-			routed = append(routed, names.ofService(svc)...)
+// planRouted updates the networks that the front door is on. If they change, it adds the front door to the changed services.
+func (p *Planner) planRouted(changed serviceSet) {
+	same := true
+	for id := range changed {
+		list := routedNetworks(p.in.View, p.in.View.Services[id], p.tasks.OfService(id), p.networks)
+		same = same && slices.Equal(list, p.routed[id])
+		setNetworks(p.routed, id, list)
+	}
+	if same {
+		return
+	}
+	var all []uint32
+	for _, list := range p.routed {
+		all = append(all, list...)
+	}
+	p.networks.routed = ascending(all)
+	for id, svc := range p.in.View.Services {
+		if svc.IsDoor() {
+			changed[id] = true
 		}
 	}
-	if len(routed) == 0 {
+}
+
+// routedNetworks returns the networks that the front door is on because of one service, ascending. The service may be nil.
+func routedNetworks(view *api.Snapshot, svc *api.Service, tasks []*api.Task, names numbers) []uint32 {
+	switch {
+	case svc == nil:
+		return nil
+	case len(svc.Spec.HTTP) == 0 && svc.GaveRoutes:
+		return names.ofService(svc)
+	case len(svc.Spec.HTTP) == 0:
 		return nil
 	}
+	routed := names.ofService(svc)
 	// An update may change the service's networks. Its old tasks still need the front door.
-	for _, t := range view.Tasks {
-		if svc := view.Services[t.ServiceID]; svc != nil && len(svc.Spec.HTTP) > 0 && t.Endpoint.State != api.EndpointGone {
-			for _, id := range t.Networks {
-				if n := view.Networks[id]; n != nil && n.Number != 0 {
-					routed = append(routed, n.Number)
-				}
+	for _, t := range tasks {
+		for _, id := range t.Networks {
+			if n := view.Networks[id]; n != nil && n.Number != 0 && t.Endpoint.State != api.EndpointGone {
+				routed = append(routed, n.Number)
 			}
 		}
 	}
-	slices.Sort(routed)
-	return slices.Compact(routed)
+	return ascending(routed)
 }
 
-// askingNetworks returns the networks of a zone's Clients. The front door is on the networks of all routes, but calls
-// tasks by address. So its networks count only if it may have to look up a server of forward_auth.
-func askingNetworks(z *api.Zone, view *api.Snapshot) map[uint32]bool {
-	doorAsks := false
+// ascending sorts the numbers of networks, and drops repetitions.
+func ascending(list []uint32) []uint32 {
+	slices.Sort(list)
+	return slices.Compact(list)
+}
+
+// setNetworks stores a service's networks. An empty list gets no entry.
+func setNetworks(lists map[api.ServiceID][]uint32, id api.ServiceID, list []uint32) {
+	lists[id] = list
+	if len(list) == 0 {
+		delete(lists, id)
+	}
+}
+
+// hasForwardAuth reports whether any route asks a server whether to admit a request.
+func hasForwardAuth(view *api.Snapshot) bool {
 	for _, svc := range view.Services {
-		doorAsks = doorAsks || slices.ContainsFunc(svc.Spec.HTTP, func(r api.HTTPRoute) bool { return r.ForwardAuth != nil })
-	}
-	asking := map[uint32]bool{}
-	for id, addr := range z.Tasks {
-		if doorAsks || !view.Services[view.Tasks[id].ServiceID].IsDoor() {
-			for _, number := range z.Clients[addr].Networks {
-				asking[number] = true
+		for i := range svc.Spec.HTTP {
+			if svc.Spec.HTTP[i].ForwardAuth != nil {
+				return true
 			}
 		}
 	}
-	return asking
+	return false
 }
 
-// isOnOtherNetworks reports whether a service has names on networks that its spec does not list. The front door is on those of
-// all routes, and a service in its nodes' network is named on those of its stack.
-func isOnOtherNetworks(svc *api.Service) bool {
-	return svc.IsDoor() || svc.Spec.Task.NetworkMode == api.NetworkHost
-}
-
-// addRoutes lets the private host names of routes resolve to the node, where the front door answers.
-func addRoutes(z *api.Zone, view *api.Snapshot, node api.NodeID) {
+// setRoutes lets the private host names of routes resolve to the node, where the front door answers.
+func setRoutes(z *api.Zone, view *api.Snapshot, node api.NodeID) {
+	z.Routes, z.Door = nil, netip.Addr{}
 	if routes, self := PrivateRoutes(view), view.Nodes[node]; len(routes) > 0 && HasAddr(self) {
 		z.Routes, z.Door = routes, self.Addr
 	}

@@ -9,11 +9,11 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// reaches returns the reach of each service that has one, and has tasks on the node.
-func reaches(view *api.Snapshot, node api.NodeID) []*api.PlanReach {
+// reaches returns the reach of each service that has one, and has one of the node's tasks.
+func reaches(view *api.Snapshot, tasks []*api.Task) []*api.PlanReach {
 	own := make(map[api.ServiceID][]*api.Task)
-	for _, t := range view.Tasks {
-		if t.NodeID == node && reachOf(view, t) != nil && hasEndpoint(t) {
+	for _, t := range tasks {
+		if reachOf(view, t) != nil && hasEndpoint(t) {
 			own[t.ServiceID] = append(own[t.ServiceID], t)
 		}
 	}
@@ -132,13 +132,20 @@ func ExtraHosts(view *api.Snapshot, t *api.Task) []api.HostEntry {
 	return hosts
 }
 
+// planRules replaces all rules, because a reach can name any task.
+func (p *Planner) planRules() {
+	plan := &p.result.Plan
+	plan.Rules = rules(p.in.View, p.ownTasks(), p.in.Links)
+	plan.Rules.Lists = usedLists(plan, p.in.View, &p.lists)
+}
+
 // rules returns a node's rules, without the blocks and the content of lists: see Blocklist and usedLists.
-func rules(view *api.Snapshot, node api.NodeID, links map[api.TaskID]int) api.PlanRules {
-	r := api.PlanRules{Reaches: reaches(view, node), Trusted: TrustedProxies(view, nil), TrustedLists: view.Cluster.TrustedLists()}
+func rules(view *api.Snapshot, own []*api.Task, links map[api.TaskID]int) api.PlanRules {
+	r := api.PlanRules{Reaches: reaches(view, own), Trusted: TrustedProxies(view, nil), TrustedLists: view.Cluster.TrustedLists()}
 	if slices.ContainsFunc(r.Reaches, func(reach *api.PlanReach) bool { return len(reach.Internet) > 0 }) {
 		r.Internet = Internet(view)
 	}
-	if r.Confined = confinedTasks(view, node); len(r.Confined) > 0 {
+	if r.Confined = confinedTasks(view, own); len(r.Confined) > 0 {
 		r.Metadata = metadataRanges()
 	}
 	// A task outlives its endpoint if its node was taken for lost. Its service may be unknown by then.

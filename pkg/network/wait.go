@@ -174,22 +174,3 @@ func portWait(view *api.Snapshot, svc *api.Service, tasks []*api.Task, p api.Por
 	}
 	return ClientWait(view, svc, tasks, ByPort)
 }
-
-// inGaps returns all tasks of the services that may have a gap, by service.
-func inGaps(view *api.Snapshot) map[api.ServiceID][]*api.Task {
-	tasks := map[api.ServiceID][]*api.Task{}
-	for _, t := range view.Tasks {
-		if promises(view, view.Services[t.ServiceID], t, ByPort) {
-			tasks[t.ServiceID] = nil
-		}
-	}
-	if len(tasks) == 0 {
-		return nil
-	}
-	for _, t := range view.Tasks {
-		if found, may := tasks[t.ServiceID]; may {
-			tasks[t.ServiceID] = append(found, t)
-		}
-	}
-	return tasks
-}
