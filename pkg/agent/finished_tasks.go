@@ -8,13 +8,13 @@ import (
 
 // isOutcome reports whether a task has ended by itself and is the last of its slot, as a finished job is.
 // Users then ask for its files and its whole log.
-func isOutcome(view *api.Snapshot, t *api.Task) bool {
+func isOutcome(view *api.Snapshot, t *api.Task, ofService []*api.Task) bool {
 	state := t.Status.State
 	if state != api.TaskComplete && state != api.TaskFailed || t.Spec.Attended != nil || view.Services[t.ServiceID] == nil {
 		return false
 	}
-	for _, other := range view.Tasks {
-		if other.ServiceID == t.ServiceID && other.SlotKey() == t.SlotKey() && other.CompareAge(t) > 0 {
+	for _, other := range ofService {
+		if other.SlotKey() == t.SlotKey() && other.CompareAge(t) > 0 {
 			return false
 		}
 	}

@@ -35,6 +35,7 @@ type tasks struct {
 	done    sync.WaitGroup
 	// hasPeers is network.HasPeers of the last view. The MTU of running tasks follows it: see Agent.attach.
 	hasPeers bool
+	index    network.TaskIndex // used by assign alone
 }
 
 func newTasks(a *Agent) *tasks {
@@ -96,9 +97,10 @@ func (ts *tasks) adopt(ctx context.Context, early bool) bool {
 
 // assign starts missing runners, and tells each its task's desired state.
 func (ts *tasks) assign(ctx context.Context, view *api.Snapshot) {
-	for id, t := range view.Tasks {
-		if t.NodeID == ts.agent.Node && (!t.Status.Removed || t.Status.Kept) {
-			ts.ensureRunner(ctx, id)
+	ts.index.Update(view)
+	for _, t := range ts.index.OnNode(ts.agent.Node) {
+		if !t.Status.Removed || t.Status.Kept {
+			ts.ensureRunner(ctx, t.ID)
 		}
 	}
 	hasPeers := network.HasPeers(view, ts.agent.Node)
@@ -114,7 +116,7 @@ func (ts *tasks) assign(ctx context.Context, view *api.Snapshot) {
 		if t != nil && t.NodeID != ts.agent.Node {
 			t = nil
 		}
-		r.setDesired(t, view.Nodes[ts.agent.Node], t != nil && isOutcome(view, t), view.Cluster.Epoch)
+		r.setDesired(t, view.Nodes[ts.agent.Node], t != nil && isOutcome(view, t, ts.index.OfService(t.ServiceID)), view.Cluster.Epoch)
 	}
 }
 

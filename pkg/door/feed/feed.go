@@ -12,6 +12,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/door/routing"
+	"github.com/orch-dev/orch/pkg/network"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/wait"
 )
@@ -43,6 +44,7 @@ type Feed struct {
 	wake    chan struct{} // tells Run that hasDoor is set
 
 	// Used by Follow alone.
+	tasks   network.TaskIndex
 	planner routing.Planner
 	failed  failure
 }
@@ -66,7 +68,8 @@ func (f *Feed) Follow(ctx context.Context, view *api.Snapshot, suspects map[api.
 func (f *Feed) Callers(view *api.Snapshot, t *api.Task) []netip.Addr { return routing.Callers(view, t) }
 
 func (f *Feed) apply(ctx context.Context, view *api.Snapshot, suspects map[api.NodeID]bool) error {
-	serving, starting := routing.DoorsOn(view, f.node)
+	f.tasks.Update(view)
+	serving, starting := routing.Doors(f.tasks.OnNode(f.node))
 	hasDoor := len(serving)+len(starting) > 0
 	f.hasDoor.Store(hasDoor)
 	if !hasDoor {

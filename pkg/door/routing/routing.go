@@ -20,6 +20,7 @@ type Planner struct {
 	last     *api.DoorPlan
 	view     *api.Snapshot // of the last plan
 	suspects map[api.NodeID]bool
+	tasks    network.TaskIndex
 	blocks   network.Blocklist
 	lists    network.ListReader
 	listed   []api.ListName // in the routes of the last plan
@@ -145,20 +146,16 @@ func (p *Planner) planRoutes(view *api.Snapshot) []api.DoorRoute {
 // planServices returns the tasks of all services with routes. The result is the previous one if nothing has
 // changed.
 func (p *Planner) planServices(view *api.Snapshot, node api.NodeID, suspects map[api.NodeID]bool, changed changes) []api.DoorService {
-	tasks := make(map[api.ServiceID][]*api.Task)
-	for _, t := range view.Tasks {
-		if changed.has(t.ServiceID) {
-			tasks[t.ServiceID] = append(tasks[t.ServiceID], t)
-		}
-	}
+	p.tasks.Update(view)
 	same := !changed.specs
 	for _, s := range p.services {
 		if !changed.has(s.ID) {
 			continue
 		}
+		tasks := p.tasks.OfService(s.ID)
 		fresh := api.DoorService{
-			Name: s.Spec.Name, Backends: backends(view, s.Service, tasks[s.ID], node, suspects),
-			Updating:     network.ClientWait(view, s.Service, tasks[s.ID], network.ByRoute) > 0,
+			Name: s.Spec.Name, Backends: backends(view, s.Service, tasks, node, suspects),
+			Updating:     network.ClientWait(view, s.Service, tasks, network.ByRoute) > 0,
 			KeepOutliers: s.Spec.Balance.KeepOutliers, SlowStart: s.Spec.Balance.SlowStart, ClientWait: s.Spec.Balance.ClientWait,
 		}
 		if !reflect.DeepEqual(s.tasks, fresh) {
@@ -206,10 +203,10 @@ func backends(view *api.Snapshot, svc *api.Service, tasks []*api.Task, node api.
 	return list
 }
 
-// DoorsOn returns the tasks on a node that are front doors, by ID: those that serve, and those that start.
-func DoorsOn(view *api.Snapshot, node api.NodeID) (serving, starting []api.TaskID) {
-	for _, t := range view.Tasks {
-		if t.NodeID != node || !t.Spec.Door || t.HasEnded() || t.Desired == api.DesiredRemove {
+// Doors returns the front doors among a node's tasks, by ID: those that serve, and those that start.
+func Doors(tasks []*api.Task) (serving, starting []api.TaskID) {
+	for _, t := range tasks {
+		if !t.Spec.Door || t.HasEnded() || t.Desired == api.DesiredRemove {
 			continue
 		}
 		if t.Endpoint.State == api.EndpointReady || t.Endpoint.State == api.EndpointDraining {
