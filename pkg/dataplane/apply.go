@@ -45,8 +45,8 @@ func (d *Dataplane) apply(ctx context.Context, plan api.NetworkPlan) error {
 	} else if !errors.Is(err, unix.ENODEV) { // without the uplink, traffic inside the node goes on
 		return fmt.Errorf("look up uplink: %w", err)
 	}
-	if changed, only := d.onlyBackends(plan, d.mtu); only {
-		return d.amend(plan, changed)
+	if c, only := d.taskChanges(&plan); only {
+		return d.applyChanges(&plan, c)
 	}
 	if err := check(plan, d.cfg); err != nil {
 		return err
@@ -158,6 +158,15 @@ func (d *Dataplane) add(have, want *state) error {
 		put(d.maps[bpf.OrchMapMembers], have.members, want.members),
 		put(d.maps[bpf.OrchMapFloating], have.floating, want.floating),
 		put(d.maps[bpf.OrchMapNetPairs], have.pairs, want.pairs),
+	); err != nil {
+		return err
+	}
+	return d.addEntries(have, want)
+}
+
+// addEntries writes endpoints, backends, tables and frontends.
+func (d *Dataplane) addEntries(have, want *state) error {
+	if err := errors.Join(
 		put(d.maps[bpf.OrchMapEndpoints], have.endpoints, want.endpoints),
 		put(d.maps[bpf.OrchMapBackends], have.backends, want.backends),
 	); err != nil {
@@ -171,9 +180,9 @@ func (d *Dataplane) add(have, want *state) error {
 	return errors.Join(put(d.maps[bpf.OrchMapFrontends], have4, want4), put(d.maps[bpf.OrchMapFrontends6], have6, want6))
 }
 
-// remove deletes entries in the opposite order. Ids are reused, so the counters of a deleted
+// removeEntries deletes frontends, tables, backends and endpoints. Ids are reused, so the counters of a deleted
 // id are cleared.
-func (d *Dataplane) remove(have, want *state) error {
+func (d *Dataplane) removeEntries(have, want *state) error {
 	have4, have6 := byFamily(have.frontends)
 	want4, want6 := byFamily(want.frontends)
 	if err := errors.Join(del(d.maps[bpf.OrchMapFrontends], have4, want4), del(d.maps[bpf.OrchMapFrontends6], have6, want6)); err != nil {
@@ -199,7 +208,7 @@ func (d *Dataplane) remove(have, want *state) error {
 		if err := d.maps[bpf.OrchMapBackends].Put(id, bpf.OrchBackend{}); err != nil {
 			return fmt.Errorf("delete backend %d: %w", id, err)
 		}
-		if err := d.keepTotal(id, have.endpoints[have.backends[id].Addr].Node); err != nil {
+		if err := d.keepTotal(id, have.backends[id].Node); err != nil {
 			return err
 		}
 		if err := clearStats[bpf.OrchStats](d.maps, bpf.OrchMapBackendStats, id); err != nil {
@@ -218,11 +227,18 @@ func (d *Dataplane) remove(have, want *state) error {
 	if err := d.clearReplies(have, want); err != nil {
 		return err
 	}
+	return del(d.maps[bpf.OrchMapEndpoints], have.endpoints, want.endpoints)
+}
+
+// remove deletes entries in the opposite order of add.
+func (d *Dataplane) remove(have, want *state) error {
+	if err := d.removeEntries(have, want); err != nil {
+		return err
+	}
 	members := gone(have.members, want.members)
 	if err := errors.Join(
 		deleteKeys(d.maps[bpf.OrchMapHops], members),
 		deleteKeys(d.maps[bpf.OrchMapDeparted], members),
-		del(d.maps[bpf.OrchMapEndpoints], have.endpoints, want.endpoints),
 		del(d.maps[bpf.OrchMapNetPairs], have.pairs, want.pairs),
 		del(d.maps[bpf.OrchMapFloating], have.floating, want.floating),
 		del(d.maps[bpf.OrchMapMembers], have.members, want.members),

@@ -2,16 +2,22 @@ package dataplane
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"net/netip"
 	"reflect"
 	"testing"
+	"time"
 
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/orch-dev/orch/bpf"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/tests/need"
 )
 
 // If any other field differs from the last plan, the whole state is computed. A field that is
 // not compared would never reach the kernel.
-func TestOnlyBackends(t *testing.T) {
+func TestTaskChanges(t *testing.T) {
 	const mtu = 1500
 	complete := func() api.NetworkPlan {
 		f := published(8080, backend(task1), backend(task2))
@@ -19,22 +25,28 @@ func TestOnlyBackends(t *testing.T) {
 		return base(f)
 	}
 	last := complete()
-	d := &Dataplane{last: &last, have: wanted(last, &state{}, mtu), switched: true}
+	d := &Dataplane{cfg: smallConfig, mtu: mtu, last: &last, have: wanted(last, &state{}, mtu), switched: true}
 	only := func(plan api.NetworkPlan) string {
-		changed, only := d.onlyBackends(plan, mtu)
-		return fmt.Sprint(len(changed), only)
+		c, only := d.taskChanges(&plan)
+		if !only {
+			return "whole"
+		}
+		return fmt.Sprint(len(c.addrs), " endpoints, ", len(c.frontends), " frontends")
 	}
 	backends := map[string]struct {
 		change func(*api.NetworkPlan)
 		want   string
 	}{
-		"nothing":    {func(*api.NetworkPlan) {}, "0 true"},
-		"generation": {func(p *api.NetworkPlan) { p.Generation++ }, "0 true"},
-		"draining":   {func(p *api.NetworkPlan) { p.Frontends[0].Backends[1].Draining = true }, "1 true"},
-		"weight":     {func(p *api.NetworkPlan) { p.Frontends[0].Backends[1].Weight = 2 }, "1 true"},
-		"gone":       {func(p *api.NetworkPlan) { p.Frontends[0].Backends = p.Frontends[0].Backends[:1] }, "0 false"},
-		"other port": {func(p *api.NetworkPlan) { p.Frontends[0].Backends[0].Port++ }, "0 false"},
-		"other task": {func(p *api.NetworkPlan) { p.Frontends[0].Backends[0].Addr = task3 }, "0 false"},
+		"nothing":         {func(*api.NetworkPlan) {}, "0 endpoints, 0 frontends"},
+		"generation":      {func(p *api.NetworkPlan) { p.Generation++ }, "0 endpoints, 0 frontends"},
+		"draining":        {func(p *api.NetworkPlan) { p.Frontends[0].Backends[1].Draining = true }, "0 endpoints, 1 frontends"},
+		"weight":          {func(p *api.NetworkPlan) { p.Frontends[0].Backends[1].Weight = 2 }, "0 endpoints, 1 frontends"},
+		"gone":            {func(p *api.NetworkPlan) { p.Frontends[0].Backends = p.Frontends[0].Backends[:1] }, "0 endpoints, 1 frontends"},
+		"other port":      {func(p *api.NetworkPlan) { p.Frontends[0].Backends[0].Port++ }, "0 endpoints, 1 frontends"},
+		"other task":      {func(p *api.NetworkPlan) { p.Frontends[0].Backends[0].Addr = task3 }, "0 endpoints, 1 frontends"},
+		"wait":            {func(p *api.NetworkPlan) { p.Frontends[0].Wait++ }, "0 endpoints, 1 frontends"},
+		"remote endpoint": {func(p *api.NetworkPlan) { p.Endpoints[1].Outside = false }, "1 endpoints, 1 frontends"},
+		"new networks":    {func(p *api.NetworkPlan) { p.Endpoints[1].Networks = []uint32{4} }, "whole"},
 	}
 	for name, test := range backends {
 		plan := complete()
@@ -53,19 +65,113 @@ func TestOnlyBackends(t *testing.T) {
 		fields := reflect.TypeOf(of(&last)).Elem()
 		for i := range fields.NumField() {
 			field := fields.Field(i).Name
-			if field == "Generation" || field == "Backends" {
+			if field == "Generation" || field == "Backends" || field == "Wait" {
 				continue
 			}
 			plan := complete()
 			alter(t, reflect.ValueOf(of(&plan)).Elem().Field(i))
-			if got := only(plan); got != "0 false" {
+			if got := only(plan); got != "whole" {
 				t.Errorf("%s of %s: %s, want the whole state", field, name, got)
 			}
 		}
 	}
-	if _, only := d.onlyBackends(complete(), mtu+1); only {
+	d.mtu++
+	if only(complete()) != "whole" {
 		t.Error("another MTU of the uplink: want the whole state")
 	}
+}
+
+// randomPlan returns a plan in which a few of twelve tasks have taken a step. A task has one of three services.
+func randomPlan(random *rand.Rand, tasks *[12]int) api.NetworkPlan {
+	const absent, starting, ready, own, encrypted, states = 0, 1, 2, 4, 5, 6 // 3 is draining
+	for range 1 + random.IntN(2) {
+		tasks[random.IntN(len(tasks))] = random.IntN(states)
+	}
+	plan := base(published(80), published(81), api.Frontend{FrontendKey: api.FrontendKey{Addr: vip}, Networks: []uint32{1}})
+	plan.Generation, plan.Endpoints = api.Index(random.Uint32()), nil
+	plan.Frontends[1].Limit = api.Rate{Count: 1, Per: time.Second}
+	plan.Frontends[2].Wait = time.Duration(tasks[2]%2) * time.Second
+	for i, state := range tasks {
+		if state == absent {
+			continue
+		}
+		e := api.PlanEndpoint{Addr: netip.AddrFrom4([4]byte{10, 128, 1, byte(i)}), Node: node2, Networks: []uint32{1, uint32(2 + i%3)}}
+		e.Encrypted = state == encrypted
+		if state == own && i < 3 {
+			e.Node = node1
+		}
+		plan.Endpoints = append(plan.Endpoints, e)
+		if f := &plan.Frontends[i%3]; state != starting {
+			f.Backends = append(f.Backends, api.Backend{Addr: e.Addr, Port: 80, Weight: 1, Draining: state != ready})
+		}
+	}
+	return plan
+}
+
+// After any series of plans, failures and restarts, the kernel has what the last plan wants.
+func TestChangesAgreeWithTheWholeState(t *testing.T) {
+	need.BPF(t)
+	cfg := smallConfig
+	cfg.MaxBackends = 13 // sometimes too few for the old and the new ones
+	d := loadedWith(t, cfg, base())
+	d.switched, d.links = true, d.pins.Links
+	random := rand.New(rand.NewPCG(1, 0))
+	var tasks [12]int
+	partly := 0
+	for step := range 300 {
+		switch random.IntN(15) {
+		case 0:
+			applyWithout(t, d, []string{bpf.OrchMapEndpoints, bpf.OrchMapBackends, bpf.OrchMapFailures}[random.IntN(3)], randomPlan(random, &tasks))
+		case 1:
+			d.have, d.last = nil, nil
+		}
+		plan := randomPlan(random, &tasks)
+		if _, only := d.taskChanges(&plan); only {
+			partly++
+		}
+		if err := d.Apply(t.Context(), plan); err != nil {
+			t.Fatalf("step %d: %v", step, err)
+		}
+		if diff := diffFromKernel(t, d, plan); diff != "" {
+			t.Fatalf("step %d:\n%s", step, diff)
+		}
+	}
+	if partly < 100 {
+		t.Errorf("only %d of 300 plans were applied as changes", partly)
+	}
+}
+
+// applyWithout applies a plan while each use of one map fails.
+func applyWithout(t *testing.T, d *Dataplane, name string, plan api.NetworkPlan) {
+	working := d.maps[name]
+	closed, err := working.Clone()
+	if err != nil {
+		t.Fatal(err)
+	}
+	closed.Close()
+	d.maps[name] = closed
+	_ = d.Apply(t.Context(), plan) // not every plan needs the map
+	d.maps[name] = working
+}
+
+// diffFromKernel compares the kernel and the daemon's copy with the whole state of a plan.
+func diffFromKernel(t *testing.T, d *Dataplane, plan api.NetworkPlan) string {
+	kernel, err := d.read()
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := wanted(plan, kernel, d.mtu)
+	for id := range kernel.tables {
+		places, err := readTable(d.maps[bpf.OrchMapTables], id)
+		if err != nil {
+			t.Fatal(err)
+		}
+		kernel.tables[id] = append([]uint32{uint32(len(places))}, places...)
+	}
+	stored := func(s *state) string {
+		return fmt.Sprintf("%v\n%v\n%v\n%v\n%v\n%v\n%v\n%v", s.node, s.endpoints, s.pairs, s.frontends, s.backends, s.places, s.tables, s.rules.guards)
+	}
+	return cmp.Diff(stored(want), stored(kernel)) + cmp.Diff(stored(want), stored(d.have)) + cmp.Diff(want.sets, d.have.sets)
 }
 
 // alter changes the value of a field.

@@ -64,6 +64,7 @@ func (s *state) common(want *state) *state {
 			delete(rest.tables, b.Frontend)
 		}
 	}
+	rest.places = placesOf(rest.backends)
 	return &rest
 }
 

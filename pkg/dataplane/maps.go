@@ -90,6 +90,7 @@ func (d *Dataplane) read() (*state, error) {
 		s.frontends[bpf.OrchFrontend6Key{K: k}] = f
 	}
 	maps.DeleteFunc(s.backends, func(_ uint32, b bpf.OrchBackend) bool { return b == bpf.OrchBackend{} })
+	s.places = placesOf(s.backends)
 	// If a daemon was killed after it had deleted a frontend, the table is still there.
 	// The next frontend gets the id and replaces the table.
 	for _, f := range s.frontends {

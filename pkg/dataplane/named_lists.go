@@ -41,7 +41,8 @@ func wantedLists(plan map[api.ListName][]netip.Prefix, have namedLists) namedLis
 }
 
 func sameRanges(a, b []netip.Prefix) bool {
-	return equal(a, b, func(a, b netip.Prefix) bool { return a == b })
+	sharesMemory := len(a) > 0 && len(a) == len(b) && &a[0] == &b[0]
+	return sharesMemory || slices.Equal(a, b)
 }
 
 func (l namedLists) equal(other namedLists) bool { return maps.EqualFunc(l, other, sameRanges) }

@@ -24,13 +24,13 @@ type state struct {
 	// then the places. nil means that the content is unknown.
 	tables map[uint32][]uint32
 	rules  ruleState
+	places map[place]uint32 // ids of backends
 
 	// The following fields are not stored in the maps, so they are unset in a state that was read from the
 	// kernel.
 
 	candidates  map[uint32][]candidate // the backends that each table was computed from
-	places      map[place]uint32       // ids of backends
-	lastBackend uint32                 // the highest id
+	lastBackend uint32                 // no id is higher
 	sets        networkSets
 	here        map[uint64]bool // the network sets of this node's tasks
 	tunnels     []int           // the WireGuard interfaces
@@ -41,6 +41,14 @@ type state struct {
 
 // place identifies a backend, since frontends can share an address.
 type place struct{ frontend, addr uint32 }
+
+func placesOf(backends map[uint32]bpf.OrchBackend) map[place]uint32 {
+	places := make(map[place]uint32, len(backends))
+	for id, b := range backends {
+		places[place{b.Frontend, b.Addr}] = id
+	}
+	return places
+}
 
 // candidate is a backend that can have places in a table.
 type candidate struct {
@@ -95,29 +103,35 @@ func wanted(plan api.NetworkPlan, have *state, mtu int) *state {
 		s.floating[addr6(addr)] = 1
 	}
 	for _, e := range plan.Endpoints {
-		v := bpf.OrchEndpoint{Node: be32(e.Node), Netset: s.sets.add(e.Networks)}
-		if e.Node == plan.Underlay {
-			v.Ifindex = uint32(e.IfIndex)
-			s.here[v.Netset] = true
-		}
-		_, ruled := s.rules.callers[be32(e.Addr)]
-		_, confined := slices.BinarySearchFunc(plan.Rules.Confined, e.Addr, netip.Addr.Compare)
-		v.Flags = flag(e.Outside, bpf.OrchEndpointFlagsENDPOINT_OUTSIDE) | flag(e.Encrypted, bpf.OrchEndpointFlagsENDPOINT_ENCRYPTED) |
-			flag(ruled, bpf.OrchEndpointFlagsENDPOINT_REACH) | flag(confined, bpf.OrchEndpointFlagsENDPOINT_CONFINED)
-		s.endpoints[be32(e.Addr)] = v
+		s.addEndpoint(e, &plan)
 	}
 	s.assignSlots(plan, have)
-	s.addFrontends(plan, have)
+	s.addFrontends(plan.Frontends, have)
 	s.pairs = s.sets.pairs(s.here)
 	return s
 }
 
+// addEndpoint adds an endpoint of a plan, without its slot. The plan's rules must be in s.rules.
+func (s *state) addEndpoint(e api.PlanEndpoint, plan *api.NetworkPlan) {
+	v := bpf.OrchEndpoint{Node: be32(e.Node), Netset: s.sets.add(e.Networks)}
+	if e.Node == plan.Underlay {
+		v.Ifindex = uint32(e.IfIndex)
+		s.here[v.Netset] = true
+	}
+	_, ruled := s.rules.callers[be32(e.Addr)]
+	_, confined := slices.BinarySearchFunc(plan.Rules.Confined, e.Addr, netip.Addr.Compare)
+	v.Flags = flag(e.Outside, bpf.OrchEndpointFlagsENDPOINT_OUTSIDE) | flag(e.Encrypted, bpf.OrchEndpointFlagsENDPOINT_ENCRYPTED) |
+		flag(ruled, bpf.OrchEndpointFlagsENDPOINT_REACH) | flag(confined, bpf.OrchEndpointFlagsENDPOINT_CONFINED)
+	s.endpoints[be32(e.Addr)] = v
+}
+
 // assignSlots numbers the tasks of this node. Tasks that are in have keep their slots.
 func (s *state) assignSlots(plan api.NetworkPlan, have *state) {
-	slots := newIDs(0)
+	taken := make(map[uint32]bool)
 	for _, e := range have.endpoints {
-		slots.taken[e.Slot] = true
+		taken[e.Slot] = true
 	}
+	slots := ids[bool]{taken: taken}
 	for _, e := range plan.Endpoints {
 		if e.Node != plan.Underlay {
 			continue
@@ -182,37 +196,39 @@ func memberFlags(m api.Member, tunnels api.TunnelPlan) bpf.OrchMemberFlags {
 		flag(m.Step >= api.PairEncrypted, bpf.OrchMemberFlagsMEMBER_NEVER_CLEAR)
 }
 
-func (s *state) addFrontends(plan api.NetworkPlan, have *state) {
-	frontendIDs, backendIDs := newIDs(len(have.frontends)), newIDs(len(have.backends))
-	places := make(map[place]uint32, len(have.backends))
+// addFrontends adds frontends with their backends and tables. Their endpoints must be in s.endpoints.
+func (s *state) addFrontends(frontends []api.Frontend, have *state) {
+	taken := make(map[uint32]bool, len(have.frontends))
 	for _, f := range have.frontends {
-		frontendIDs.taken[f.Id] = true
+		taken[f.Id] = true
 	}
-	for id, b := range have.backends {
-		backendIDs.taken[id] = true
-		places[place{b.Frontend, b.Addr}] = id
-	}
-	for _, f := range plan.Frontends {
+	frontendIDs, backendIDs := ids[bool]{taken: taken}, ids[bpf.OrchBackend]{taken: have.backends}
+	for _, f := range frontends {
 		fe, ok := have.frontends[frontendKey(f.FrontendKey)]
 		if !ok {
 			fe.Id = frontendIDs.next()
 		}
-		for _, b := range f.Backends {
-			at := place{fe.Id, be32(b.Addr)}
-			id, ok := places[at]
-			if !ok {
-				id = backendIDs.next()
-			}
-			s.places[at], s.lastBackend = id, max(s.lastBackend, id)
-		}
-		s.frontends[frontendKey(f.FrontendKey)] = bpf.OrchFrontend{
-			Id: fe.Id, Netset: s.sets.add(f.Networks),
-			Flags: flag(f.Host, bpf.OrchFrontendFlagsFRONTEND_HOST) | flag(f.Affinity, bpf.OrchFrontendFlagsFRONTEND_AFFINITY) |
-				flag(f.DSR, bpf.OrchFrontendFlagsFRONTEND_DSR) | flag(f.Wait > 0, bpf.OrchFrontendFlagsFRONTEND_WAITS) |
-				s.rules.addGuard(f, fe.Id),
-		}
-		s.addBackends(f, fe.Id, have)
+		s.addFrontend(f, fe.Id, have, &backendIDs)
 	}
+}
+
+// addFrontend adds one frontend. Its backends keep the ids that they have, and new ones get free ids.
+func (s *state) addFrontend(f api.Frontend, id uint32, have *state, free *ids[bpf.OrchBackend]) {
+	for _, b := range f.Backends {
+		at := place{id, be32(b.Addr)}
+		backend, ok := have.places[at]
+		if !ok {
+			backend = free.next()
+		}
+		s.places[at], s.lastBackend = backend, max(s.lastBackend, backend)
+	}
+	s.frontends[frontendKey(f.FrontendKey)] = bpf.OrchFrontend{
+		Id: id, Netset: s.sets.add(f.Networks),
+		Flags: flag(f.Host, bpf.OrchFrontendFlagsFRONTEND_HOST) | flag(f.Affinity, bpf.OrchFrontendFlagsFRONTEND_AFFINITY) |
+			flag(f.DSR, bpf.OrchFrontendFlagsFRONTEND_DSR) | flag(f.Wait > 0, bpf.OrchFrontendFlagsFRONTEND_WAITS) |
+			s.rules.addGuard(f, id),
+	}
+	s.addBackends(f, id, have)
 }
 
 // addBackends adds the backends and the table of a frontend. Their endpoints and ids must be in
@@ -270,16 +286,17 @@ func table(candidates []loadbalancer.Backend, ids []uint32) []uint32 {
 	return content
 }
 
-// ids returns the lowest free numbers, beginning with 1.
-type ids struct {
-	taken map[uint32]bool
+// ids returns the lowest numbers that are no keys of a map, beginning with 1.
+type ids[V any] struct {
+	taken map[uint32]V
 	last  uint32
 }
 
-func newIDs(expected int) *ids { return &ids{taken: make(map[uint32]bool, expected)} }
-
-func (i *ids) next() uint32 {
-	for i.last++; i.taken[i.last]; i.last++ {
+func (i *ids[V]) next() uint32 {
+	for {
+		i.last++
+		if _, taken := i.taken[i.last]; !taken {
+			return i.last
+		}
 	}
-	return i.last
 }

@@ -148,7 +148,7 @@ func (d *Dataplane) flowPasses(flow func(flowID, bpf.OrchFlow) bool, session fun
 }
 
 // ends returns the node, endpoints and backends of the last plan, or nil before the first.
-// The backends are a copy, because amend changes them in place. It has the frontends only if
+// They are copies, because applyChanges changes them in place. It has the frontends only if
 // there are rules for their clients.
 func (d *Dataplane) ends() *state {
 	d.mu.Lock()
@@ -156,9 +156,9 @@ func (d *Dataplane) ends() *state {
 	if d.have == nil {
 		return nil
 	}
-	s := &state{node: d.have.node, endpoints: d.have.endpoints, backends: maps.Clone(d.have.backends), silent: d.silent, unreachable: d.restraints.unreachable}
+	s := &state{node: d.have.node, endpoints: maps.Clone(d.have.endpoints), backends: maps.Clone(d.have.backends), silent: d.silent, unreachable: d.restraints.unreachable}
 	if rules := d.have.rules; len(rules.guards)+len(rules.blocks.from) > 0 {
-		s.frontends = d.have.frontends
+		s.frontends = maps.Clone(d.have.frontends)
 	}
 	return s
 }
@@ -167,9 +167,16 @@ func (d *Dataplane) ends() *state {
 // programs may have used the entry since.
 func passOver[K comparable, V any](m *ebpf.Map, ended func(K, V) bool) pass {
 	const batch = 1024
-	keys, values := make([]K, batch), make([]V, batch)
+	var keys []K
+	var values []V
 	var cursor ebpf.MapBatchCursor
 	return func() (deleted int, done bool, err error) {
+		if keys == nil {
+			if isEmpty[K](m) {
+				return 0, true, nil
+			}
+			keys, values = make([]K, batch), make([]V, batch)
+		}
 		n, err := m.BatchLookup(&cursor, keys, values, nil)
 		if done = errors.Is(err, ebpf.ErrKeyNotExist); err != nil && !done {
 			return 0, false, fmt.Errorf("read %s: %w", m, err)
@@ -185,6 +192,13 @@ func passOver[K comparable, V any](m *ebpf.Map, ended func(K, V) bool) pass {
 		}
 		return deleted, done, nil
 	}
+}
+
+// isEmpty is many times quicker than a batch, which does some work for each bucket of a hash map. Most nodes use
+// only a few of their maps of flows.
+func isEmpty[K any](m *ebpf.Map) bool {
+	var first K
+	return errors.Is(m.NextKey(nil, &first), ebpf.ErrKeyNotExist)
 }
 
 // backendGone reports whether a flow's backend does not exist: neither in the last plan nor
