@@ -147,11 +147,27 @@ func (m *Members) Run(ctx context.Context, peers func() []string) error {
 func (m *Members) listen() (*memberlist.Memberlist, error) {
 	m.announcing.Lock()
 	defer m.announcing.Unlock()
-	list, err := memberlist.Create(m.config())
+	list, err := m.create()
 	if err != nil {
 		return nil, fmt.Errorf("gossip on %s port %d: %w", m.cfg.BindAddr, m.cfg.Port, err)
 	}
 	m.list.Store(list)
+	return list, nil
+}
+
+func (m *Members) create() (*memberlist.Memberlist, error) {
+	c := m.config()
+	if c.Transport == nil {
+		own, err := openSockets(netip.AddrPortFrom(netip.MustParseAddr(m.cfg.BindAddr), uint16(m.cfg.Port)), m.cfg.Log) // New has checked the address
+		if err != nil {
+			return nil, err
+		}
+		c.Transport = own
+	}
+	list, err := memberlist.Create(c)
+	if err != nil {
+		return nil, errors.Join(err, c.Transport.Shutdown())
+	}
 	return list, nil
 }
 
