@@ -188,6 +188,27 @@ func (p *Paths) List() (paths []Path) {
 	return paths
 }
 
+// Bad returns the states of the paths that are not good. Unlike List, it computes no losses.
+func (p *Paths) Bad() map[api.NodeID]loadbalancer.Path {
+	bad := make(map[api.NodeID]loadbalancer.Path)
+	for id, n := range p.peers {
+		if n.isKnown() && n.state != loadbalancer.PathGood {
+			bad[id] = n.state
+		}
+	}
+	return bad
+}
+
+// AnyAnswers reports whether List has a path that is not silent.
+func (p *Paths) AnyAnswers() bool {
+	for _, n := range p.peers {
+		if n.heard && n.state != loadbalancer.PathSilent {
+			return true
+		}
+	}
+	return false
+}
+
 func (n *peer) isKnown() bool { return n.heard || n.state == loadbalancer.PathSilent }
 
 func (n *peer) record(r result) {

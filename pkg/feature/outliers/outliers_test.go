@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"strings"
+	"slices"
 	"testing"
 	"time"
 
@@ -238,5 +239,25 @@ func TestOldReportsAreForgotten(t *testing.T) {
 		if got := l.problems(shop(nil), time.Time{}); len(got) != want {
 			t.Errorf("after %d lives: %+v", after, got)
 		}
+	}
+}
+
+// A new plan costs a judgement only at the frontends whose backends have changed.
+func TestOnlyChangedFrontendsAreJudged(t *testing.T) {
+	p := newPorts()
+	isJudged := func(view *api.Snapshot) bool {
+		const mark = "a replica that the next judgement drops"
+		if f := p.frontends[port]; f != nil {
+			f.verdicts[mark] = loadbalancer.Verdict{Admit: 1}
+		}
+		p.judge(round{view: view, plan: new(network.Plan(view, "id1", nil, nil)), now: p.last.now.Add(loadbalancer.Round)})
+		_, marked := p.frontends[port].verdicts[mark]
+		return !marked
+	}
+	smaller := shop(nil)
+	delete(smaller.Tasks, "t3")
+	got := []bool{isJudged(shop(nil)), isJudged(shop(nil)), isJudged(smaller), isJudged(shop(func(svc *api.Service) { svc.Spec.Balance.KeepOutliers = true }))}
+	if want := []bool{true, false, true, true}; !slices.Equal(got, want) {
+		t.Errorf("judged: %v, want %v", got, want)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -72,6 +73,7 @@ type frontend struct {
 	rules    loadbalancer.Rules
 	backends []backend
 	verdicts loadbalancer.Verdicts
+	judged   bool // with these rules and backends
 }
 
 type backend struct {
@@ -84,19 +86,20 @@ type backend struct {
 func (p *ports) judge(r round) map[api.FrontendKey]map[netip.Addr]loadbalancer.Verdict {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	replanned := r.plan != p.last.plan || r.view != p.last.view
-	if replanned {
+	if r.plan != p.last.plan || r.view != p.last.view {
 		p.follow(r.view, r.plan)
 	}
-	changed := replanned || !maps.Equal(r.paths, p.last.paths)
+	samePaths := maps.Equal(r.paths, p.last.paths)
 	p.last = r
 	restrained := make(map[api.FrontendKey]map[netip.Addr]loadbalancer.Verdict)
 	for key, f := range p.frontends {
-		if !changed && (len(f.backends) < 2 || r.evidence[key] == nil && f.verdicts.Settled()) {
+		isCalm := r.evidence[key] == nil && f.verdicts.Settled()
+		if samePaths && f.judged && (isCalm || len(f.backends) < 2) {
 			continue
 		}
 		before := f.verdicts
 		f.verdicts = loadbalancer.Judge(before, f.replicas(r.paths, r.evidence[key]), f.rules, r.now)
+		f.judged = true
 		p.totals.Count(f.at.Service, before, f.verdicts)
 		if verdicts := f.restraints(); verdicts != nil {
 			restrained[key] = verdicts
@@ -128,6 +131,7 @@ func (p *ports) follow(view *api.Snapshot, plan *api.NetworkPlan) {
 		f := newFrontend(planned, svc, tasks)
 		if old := before[planned.FrontendKey]; old != nil && old.service == svc.ID {
 			f.verdicts = old.verdicts
+			f.judged = old.judged && f.rules == old.rules && slices.Equal(f.backends, old.backends)
 		}
 		p.frontends[planned.FrontendKey], p.slowStart = f, p.slowStart || f.rules.SlowStart > 0
 	}
