@@ -12,7 +12,7 @@ import (
 // servers apart.
 func (p *Plan) checkDatabases() error {
 	services := p.services()
-	if len(services) == 0 {
+	if !slices.ContainsFunc(services, func(svc *api.Service) bool { return len(svc.Spec.Task.Mounts) > 0 }) {
 		return nil
 	}
 	before, after := database.Read(p.in.Snapshot, p.survey.Paths), database.Read(p.after, p.survey.Paths)

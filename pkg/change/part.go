@@ -17,7 +17,7 @@ import (
 // part is the part of the state that a plan can affect, with everything that is still under way.
 type part struct {
 	snap       *api.Snapshot // before the plan, without the bystanders
-	bystanders *api.Snapshot // their services, and their running tasks
+	bystanders *api.Snapshot // their running tasks, and all services
 	addresses  int           // at least so many are free in the pool
 }
 
@@ -38,10 +38,10 @@ func (p *Plan) part() *part {
 	if len(bystanders) == 0 {
 		return nil
 	}
-	rest := &api.Snapshot{Services: make(map[api.ServiceID]*api.Service, len(bystanders)), Tasks: map[api.TaskID]*api.Task{}}
+	rest := &api.Snapshot{Services: before.Services, Tasks: map[api.TaskID]*api.Task{}}
 	var theirVolumes []string
 	for _, m := range bystanders {
-		rest.Services[m.svc.ID], theirVolumes = m.svc, append(theirVolumes, m.volumes...)
+		theirVolumes = append(theirVolumes, m.volumes...)
 		for _, t := range m.tasks {
 			if !t.Status.Removed {
 				rest.Tasks[t.ID] = t
@@ -65,6 +65,7 @@ func (p *Plan) part() *part {
 func (p *Plan) divide() (rehearsed map[api.ServiceID]bool, bystanders []member) {
 	before, changed, tasks := p.in.Snapshot, p.changedServices(), p.storedTasks()
 	rehearsed = map[api.ServiceID]bool{}
+	bystanders = make([]member, 0, len(before.Services))
 	ties, recorded, awaited := newTies(volume.Managed(p.after)), volume.UsedBy(before), awaitedServices(p.after)
 	add := func(id api.ServiceID) {
 		rehearsed[id] = true
@@ -88,7 +89,7 @@ func (p *Plan) divide() (rehearsed map[api.ServiceID]bool, bystanders []member) 
 			add(id)
 		}
 	}
-	for _, id := range witnesses(p.after, rehearsed, bystanders) {
+	if id := doorKeeper(p.after, rehearsed, bystanders); id != "" {
 		add(id)
 	}
 	for known := -1; known != len(rehearsed); {

@@ -137,7 +137,7 @@ func (p *Plan) Put(next *api.Service, action api.Action) {
 // concern no plan, so all parts of a plan share this one pass.
 func (p *Plan) storedTasks() map[api.ServiceID][]*api.Task {
 	if p.stored == nil {
-		p.stored = make(map[api.ServiceID][]*api.Task, len(p.in.Snapshot.Services))
+		p.stored = make(map[api.ServiceID][]*api.Task)
 		for _, t := range p.in.Snapshot.Tasks {
 			p.stored[t.ServiceID] = append(p.stored[t.ServiceID], t)
 		}

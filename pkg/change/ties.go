@@ -160,43 +160,26 @@ func servesPath(spec *api.TaskSpec) bool {
 	return isServer && hasPath(*data.Mount)
 }
 
-// clusterFacts hold for the cluster as long as they hold for one service. They decide which of the cluster's own
-// services exist, and on which nodes these can run.
-var clusterFacts = []func(*api.Service) bool{
-	hasRoutes,
-	func(svc *api.Service) bool { return svc.Spec.HasNetRules() },
-}
-
-// witnesses returns one bystander for each of the clusterFacts that the rehearsed services may lack.
-func witnesses(after *api.Snapshot, rehearsed map[api.ServiceID]bool, bystanders []member) (ids []api.ServiceID) {
-	for _, holds := range clusterFacts {
-		if holdsThroughout(after, rehearsed, holds) {
-			continue
-		}
-		var first api.ServiceID
-		for _, m := range bystanders {
-			if (first == "" || m.svc.ID < first) && holds(m.svc) {
-				first = m.svc.ID
-			}
-		}
-		if first != "" {
-			ids = append(ids, first)
+// doorKeeper returns a bystander with routes, so that the front door stays in the rehearsal as it does in the cluster.
+// It returns "" if there is none, or if a rehearsed service keeps the front door.
+func doorKeeper(after *api.Snapshot, rehearsed map[api.ServiceID]bool, bystanders []member) (first api.ServiceID) {
+	for id := range rehearsed {
+		if keepsRoutes(after.Services[id]) {
+			return ""
 		}
 	}
-	return ids
-}
-
-// holdsThroughout reports whether a fact holds for one of the services, also after a rollback.
-func holdsThroughout(snap *api.Snapshot, services map[api.ServiceID]bool, holds func(*api.Service) bool) bool {
-	for id := range services {
-		svc := snap.Services[id]
-		if svc == nil || svc.Spec.Task.Attended != nil {
-			continue
-		}
-		afterRollback := svc.Previous == nil || holds(&api.Service{Spec: *svc.Previous})
-		if holds(svc) && afterRollback {
-			return true
+	for _, m := range bystanders {
+		if hasRoutes(m.svc) && (first == "" || m.svc.ID < first) {
+			first = m.svc.ID
 		}
 	}
-	return false
+	return first
+}
+
+// keepsRoutes reports whether a service has routes throughout a rehearsal, also after a rollback. It may be nil.
+func keepsRoutes(svc *api.Service) bool {
+	if svc == nil || svc.Spec.Task.Attended != nil {
+		return false
+	}
+	return hasRoutes(svc) && (svc.Previous == nil || len(svc.Previous.HTTP) > 0)
 }

@@ -52,6 +52,16 @@ func Services(snap *api.Snapshot, stack string) []*api.Service {
 	return list
 }
 
+// HasServices reports whether Services returns any.
+func HasServices(snap *api.Snapshot, stack string) bool {
+	for _, svc := range snap.Services {
+		if stack == "" || svc.Stack == stack {
+			return true
+		}
+	}
+	return false
+}
+
 // Tasks returns the tasks of a service, by ID.
 func Tasks(snap *api.Snapshot, id api.ServiceID) (tasks []*api.Task) {
 	for _, t := range snap.Tasks {

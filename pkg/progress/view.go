@@ -26,7 +26,6 @@ type View struct {
 	Now   time.Time
 
 	tasks     map[api.ServiceID][]*api.Task
-	services  map[string]*api.Service
 	facts     map[string]*facts
 	scheduler scheduler.Scheduler
 }
@@ -58,20 +57,12 @@ func (v *View) Stack(name string) (statuses []api.ServiceStatus, again time.Time
 }
 
 // Service returns the service with a full name, or nil.
-func (v *View) Service(name string) *api.Service {
-	if v.services == nil {
-		v.services = make(map[string]*api.Service, len(v.Snap.Services))
-		for _, svc := range v.Snap.Services {
-			v.services[svc.Spec.Name] = svc
-		}
-	}
-	return v.services[name]
-}
+func (v *View) Service(name string) *api.Service { return v.Snap.ServiceByName(name) }
 
 // Tasks returns the tasks of a service, sorted by ID. The caller must not change the list.
 func (v *View) Tasks(svc *api.Service) []*api.Task {
 	if v.tasks == nil {
-		v.tasks = make(map[api.ServiceID][]*api.Task, len(v.Snap.Services))
+		v.tasks = make(map[api.ServiceID][]*api.Task)
 		for _, t := range v.Snap.Tasks {
 			v.tasks[t.ServiceID] = append(v.tasks[t.ServiceID], t)
 		}

@@ -31,7 +31,7 @@ import (
 // derived from the last one, only the differences are counted. This makes plans faster, and does not
 // change them.
 type Scheduler struct {
-	// Bystanders has further services, and their running tasks. These tasks take room and count for the spread, but never
+	// Bystanders has further running tasks, and their services. These tasks take room and count for the spread, but never
 	// change. They must share no volume and no network namespace with the planned ones. It is nil outside of rehearsals.
 	Bystanders *api.Snapshot
 

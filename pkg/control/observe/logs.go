@@ -162,7 +162,7 @@ func (s *Server) StackLogs(ctx context.Context, req *api.StackLogsRequest, send 
 
 // unknownName returns an error if neither the state nor a node knows the stack, or one of its named services.
 func unknownName(snap *api.Snapshot, kept *keptLogs, stack string, services []string) error {
-	if len(find.Services(snap, stack)) == 0 && !kept.knows("") {
+	if !find.HasServices(snap, stack) && !kept.knows("") {
 		return find.NoStack(stack)
 	}
 	for _, name := range services {

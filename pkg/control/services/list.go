@@ -125,7 +125,7 @@ func (s *Server) Tasks(_ context.Context, req *api.TasksRequest) (*api.TaskList,
 			list.Tasks = append(list.Tasks, entry)
 		}
 	}
-	if req.Stack != "" && len(list.Tasks) == 0 && len(find.Services(snap, req.Stack)) == 0 {
+	if req.Stack != "" && len(list.Tasks) == 0 && !find.HasServices(snap, req.Stack) {
 		return nil, find.NoStack(req.Stack)
 	}
 	slices.SortFunc(list.Tasks, compareTasks)

@@ -42,7 +42,7 @@ func (p *preparation) checkFrom() error {
 	source := from
 	if len(p.users[from]) > 0 || len(p.backups[from]) > 0 {
 		source = p.stackOf(from)
-	} else if len(find.Services(p.snap, from)) == 0 {
+	} else if !find.HasServices(p.snap, from) {
 		return nil
 	}
 	return api.Errorf(api.CodeInvalid, "--from takes a node, and %s is none. `%s` gives a stack the data of another one. For a single volume, give --backup ID",

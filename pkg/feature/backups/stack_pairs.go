@@ -129,7 +129,7 @@ func (c *catalog) isBackedUp(name string) bool {
 
 // isLocal reports whether the source of a restore is deployed in this cluster. No other cluster's backups count then.
 func isLocal(snap *api.Snapshot, req *api.StackRestore) bool {
-	return req.From != req.Into && len(find.Services(snap, req.From)) > 0
+	return req.From != req.Into && find.HasServices(snap, req.From)
 }
 
 // findSources returns the volumes of the source. A stack that is not deployed here is known only by its backups. If

@@ -51,7 +51,7 @@ func (j *judge) importedPaths(after *api.Snapshot, name string) {
 // the files of `docker stack deploy`. So does the removal of a stack, but only to delete them.
 func (j *judge) acquires(f *api.File, after *api.Snapshot) bool {
 	old := j.snap.Files[f.ID]
-	return old == nil || old.Stack != f.Stack && f.Stack != "" && len(find.Services(after, f.Stack)) > 0
+	return old == nil || old.Stack != f.Stack && f.Stack != "" && find.HasServices(after, f.Stack)
 }
 
 // changedService judges a service before and after a plan. Either may be nil.

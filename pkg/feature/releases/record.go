@@ -242,7 +242,7 @@ func (s stored) closed(before *progress.View, p *change.Plan, next *api.Release)
 	if next.ReturnsFrom == s.number() {
 		return s.with(verdict{outcome: api.ReleaseRolledBack, why: s.Labels[labelWhy], output: s.Labels[labelOutput]})
 	}
-	if len(find.Services(before.Snap, s.stack())) > 0 { // see mayReturn
+	if find.HasServices(before.Snap, s.stack()) { // see mayReturn
 		report := progress.Of(before, s.change(before))
 		s = s.recording(before, &report)
 	}

@@ -57,9 +57,14 @@ func (s stored) earlierUpdate(v *progress.View) string {
 
 // owedMigration names a migration of the release that has not completed.
 func (s stored) owedMigration(v *progress.View) string {
-	migrations := v.Snap.Migrations()
-	for _, svc := range find.Services(v.Snap, s.stack()) {
-		if !migrations[svc.ID] || svc.SpecVersion > s.Meta.Created {
+	migrations := make(map[api.ServiceID]*api.Service)
+	for id, isMigration := range v.Snap.Migrations() {
+		if svc := v.Snap.Services[id]; isMigration && svc.Stack == s.stack() {
+			migrations[id] = svc
+		}
+	}
+	for _, svc := range find.ByName(migrations, func(svc *api.Service) string { return svc.Spec.Name }) {
+		if svc.SpecVersion > s.Meta.Created {
 			continue
 		}
 		if status := v.Status(svc); svc.Spec.Job != nil || (status.Desired > 0 && status.Completed == 0) {

@@ -240,7 +240,7 @@ func historyOf(snap *api.Snapshot, stack string) (history, error) {
 }
 
 func checkStack(snap *api.Snapshot, stack string) error {
-	if stack == "" || len(find.Services(snap, stack)) == 0 {
+	if stack == "" || !find.HasServices(snap, stack) {
 		return find.NoStack(stack)
 	}
 	return nil

@@ -67,7 +67,7 @@ func New(f *Forecaster) feature.Feature {
 
 func (f *Forecaster) risks(ctx context.Context, m *feature.Manager, req *api.RisksRequest) (report *api.RiskReport, err error) {
 	snap := m.Replica.Snapshot()
-	if req.Stack != "" && len(find.Services(snap, req.Stack)) == 0 {
+	if req.Stack != "" && !find.HasServices(snap, req.Stack) {
 		return nil, find.NoStack(req.Stack)
 	}
 	selected := find.AnyNode

@@ -44,7 +44,7 @@ type namesake struct{ volume, stack, key string }
 
 // namesakes returns nothing unless the request is a stack's first deploy.
 func namesakes(snap *api.Snapshot, req *api.DeployRequest) (found []namesake) {
-	if req.Stack == "" || len(find.Services(snap, req.Stack)) > 0 {
+	if req.Stack == "" || find.HasServices(snap, req.Stack) {
 		return nil
 	}
 	existing, used, stacks := map[string]bool{}, map[string]bool{}, map[string]bool{}
