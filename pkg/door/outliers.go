@@ -73,6 +73,7 @@ type bench struct {
 	backends map[api.TaskID]api.DoorBackend
 	paths    map[api.NodeID]loadbalancer.Path
 	verdicts loadbalancer.Verdicts
+	settled  bool // verdicts.Settled; kept, because each round asks all pools
 	totals   outlier.Ejections
 }
 
@@ -95,7 +96,7 @@ func (p *pool) judgeRound(paths map[api.NodeID]loadbalancer.Path, now time.Time)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	m := p.members.Load()
-	idle := len(paths)+len(b.paths) == 0 && b.verdicts.Settled()
+	idle := len(paths)+len(b.paths) == 0 && b.settled
 	for _, t := range m.ready {
 		idle = idle && t.evidence.isEmpty()
 	}
@@ -125,6 +126,7 @@ func (p *pool) judge(m *members, now time.Time) {
 	}
 	before := b.verdicts
 	b.verdicts = loadbalancer.Judge(before, replicas, b.rules, now)
+	b.settled = b.verdicts.Settled()
 	b.totals.Count(p.key.service, before, b.verdicts)
 
 	uneven := false
@@ -142,7 +144,7 @@ func (p *pool) ejections() outlier.Ejections {
 	b := &p.bench
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.totals.Totals) == 0 && b.verdicts.Settled() {
+	if len(b.totals.Totals) == 0 && b.settled {
 		return outlier.Ejections{}
 	}
 	all := outlier.Sum(b.totals)
