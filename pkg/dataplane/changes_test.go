@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
@@ -210,5 +211,35 @@ func alter(t *testing.T, v reflect.Value) {
 		default:
 			t.Fatalf("no value for a field of type %s: add one to this test", v.Type())
 		}
+	}
+}
+
+// A remote task that comes and goes allocates hardly more objects in a cluster that is a hundred times as large.
+func TestAllocationsOfAChange(t *testing.T) {
+	need.BPF(t)
+	allocations := func(tasks int) float64 {
+		with := base(published(80), published(81))
+		with.Endpoints = nil
+		for i := range tasks {
+			addr := netip.AddrFrom4([4]byte{10, 129, byte(i >> 8), byte(i)})
+			with.Endpoints = append(with.Endpoints, api.PlanEndpoint{Addr: addr, Node: node2, Networks: []uint32{1}})
+			f := &with.Frontends[min(i/2, 1)] // the first has two tasks
+			f.Backends = append(f.Backends, backend(addr))
+		}
+		without := with
+		without.Endpoints = with.Endpoints[1:]
+		without.Frontends = []api.Frontend{published(80, with.Frontends[0].Backends[1]), with.Frontends[1]}
+		cfg := smallConfig
+		cfg.MaxEndpoints, cfg.MaxBackends = 2048, 2048
+		d := loadedWith(t, cfg, base())
+		d.switched, d.links = true, d.pins.Links
+		return testing.AllocsPerRun(5, func() {
+			if err := errors.Join(d.Apply(t.Context(), with), d.Apply(t.Context(), without)); err != nil {
+				t.Fatal(err)
+			}
+		})
+	}
+	if small, large := allocations(10), allocations(1000); large > 1.2*small {
+		t.Errorf("%v allocations with 1,000 tasks, and %v with 10", large, small)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"maps"
 	"net/netip"
+	"runtime"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -131,6 +132,23 @@ func TestSweepTakesSteps(t *testing.T) {
 	}
 	if forgotten != entries {
 		t.Errorf("%d of %d entries were deleted", forgotten, entries)
+	}
+}
+
+// A pass over an empty map reads no batch, and so needs no room for one.
+func TestSweepPassesOverAnEmptyMap(t *testing.T) {
+	need.BPF(t)
+	m, err := ebpf.NewMap(&ebpf.MapSpec{Type: ebpf.Hash, KeySize: 4, ValueSize: 1024, MaxEntries: 8})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.Close()
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	_, done, err := passOver(m, func(uint32, [1024]byte) bool { return true })()
+	runtime.ReadMemStats(&after)
+	if allocated := after.TotalAlloc - before.TotalAlloc; !done || err != nil || allocated >= 1<<20 {
+		t.Errorf("the pass has allocated %d bytes; done: %t, %v", allocated, done, err)
 	}
 }
 
