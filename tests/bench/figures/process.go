@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // Status returns a field of /proc/PID/status, in KiB.
@@ -21,16 +23,14 @@ func Status(pid int, field string) int {
 	return 0
 }
 
-// CPUTime returns the user and system time of a process.
+// CPUTime returns the user and system time of a process; 0 if it has ended. It reads the process's clock, because
+// /proc counts only in steps of 10 ms.
 func CPUTime(pid int) time.Duration {
-	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	_, rest, ok := strings.Cut(string(text), ") ")
-	if !ok {
+	const scheduler = 2                 // CPUCLOCK_SCHED
+	clock := int32(^pid<<3 | scheduler) // as clock_getcpuclockid(3) makes it
+	var used unix.Timespec
+	if err := unix.ClockGettime(clock, &used); err != nil {
 		return 0
 	}
-	const userAt, tick = 11, 10 * time.Millisecond // fields 14 and 15, in USER_HZ
-	fields := strings.Fields(rest)
-	user, _ := strconv.Atoi(fields[userAt])
-	system, _ := strconv.Atoi(fields[userAt+1])
-	return time.Duration(user+system) * tick
+	return time.Duration(used.Nano())
 }
