@@ -22,6 +22,11 @@ type TakenPort struct {
 // process would keep its clients, so the service would not answer on that node.
 func (m *Manager) FindTakenPort(ctx context.Context, specs []api.ServiceSpec) *TakenPort {
 	snap := m.Replica.Snapshot()
+	var ports []api.Port
+	for i := range specs {
+		ports = append(ports, specs[i].Ports...)
+	}
+	publishers := ipam.PublishersOf(snap, ports)
 	var answers *api.Answers[api.Listeners]
 	for i := range specs {
 		spec := &specs[i]
@@ -29,7 +34,7 @@ func (m *Manager) FindTakenPort(ctx context.Context, specs []api.ServiceSpec) *T
 			continue // the process may be its own
 		}
 		for _, p := range spec.Ports {
-			if !isNew(snap, spec.Name, p) {
+			if !isNew(publishers, spec.Name, p) {
 				continue
 			}
 			if answers == nil {
@@ -44,9 +49,9 @@ func (m *Manager) FindTakenPort(ctx context.Context, specs []api.ServiceSpec) *T
 }
 
 // isNew reports whether a service asks for a port that no service has yet.
-func isNew(snap *api.Snapshot, service string, p api.Port) bool {
+func isNew(publishers ipam.Publishers, service string, p api.Port) bool {
 	asks := &api.Service{Spec: api.ServiceSpec{Name: service, Ports: []api.Port{p}}}
-	return p.Published != 0 && ipam.PortConflict(snap, asks) == nil
+	return p.Published != 0 && publishers.Conflict(asks) == nil
 }
 
 // listeningOn returns the nodes where a process listens on a port that the service would

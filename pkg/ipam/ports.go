@@ -22,11 +22,45 @@ const (
 // same host port, because their tasks then run on different nodes. Ports that a service no longer
 // asks for are free: the next plan reassigns them.
 func PortConflict(snap *api.Snapshot, service *api.Service) error {
-	if !slices.ContainsFunc(service.Spec.Ports, func(p api.Port) bool { return p.Published != 0 }) {
-		return nil
+	return PublishersOf(snap, service.Spec.Ports).Conflict(service)
+}
+
+// Publishers knows the services that publish certain ports. With it, one pass over the cluster serves a whole stack.
+type Publishers struct {
+	snap     *api.Snapshot
+	byNumber map[uint16][]*api.Service
+}
+
+// PublishersOf finds the services that have or ask for the published number of one of the ports.
+func PublishersOf(snap *api.Snapshot, ports []api.Port) Publishers {
+	found := Publishers{snap, make(map[uint16][]*api.Service)}
+	for _, p := range ports {
+		if p.Published != 0 {
+			found.byNumber[p.Published] = nil
+		}
 	}
-	claims := claims{}
-	for _, s := range api.Sorted(rivals(snap, service)) {
+	if len(found.byNumber) == 0 {
+		return found
+	}
+	for _, s := range snap.Services {
+		found.add(s, s.Spec.Ports)
+		found.add(s, s.Ports)
+	}
+	return found
+}
+
+func (pub Publishers) add(s *api.Service, ports []api.Port) {
+	for _, p := range ports {
+		if others, isWanted := pub.byNumber[p.Published]; isWanted {
+			pub.byNumber[p.Published] = append(others, s)
+		}
+	}
+}
+
+// Conflict is PortConflict for a service whose ports PublishersOf has got.
+func (pub Publishers) Conflict(service *api.Service) error {
+	snap, claims := pub.snap, claims{}
+	for _, s := range api.Sorted(pub.rivals(service)) {
 		for i, port := range keepAutomatic(s) {
 			claims.add(port, s, i)
 		}
@@ -53,14 +87,13 @@ func PortConflict(snap *api.Snapshot, service *api.Service) error {
 }
 
 // rivals returns the other services that have a published port in common with a service.
-func rivals(snap *api.Snapshot, service *api.Service) map[api.ServiceID]*api.Service {
+func (pub Publishers) rivals(service *api.Service) map[api.ServiceID]*api.Service {
 	found := make(map[api.ServiceID]*api.Service)
-	shared := func(p api.Port) bool {
-		return p.Published != 0 && slices.ContainsFunc(service.Spec.Ports, func(own api.Port) bool { return own.Published == p.Published })
-	}
-	for id, s := range snap.Services {
-		if id != service.ID && (slices.ContainsFunc(s.Spec.Ports, shared) || slices.ContainsFunc(s.Ports, shared)) {
-			found[id] = s
+	for _, p := range service.Spec.Ports {
+		for _, s := range pub.byNumber[p.Published] {
+			if s.ID != service.ID {
+				found[s.ID] = s
+			}
 		}
 	}
 	return found

@@ -247,3 +247,21 @@ func TestHostPortConflictOnNode(t *testing.T) {
 		}
 	}
 }
+
+// The check of a whole stack looks only at the services that share a number.
+func TestPublishersFindOnlyRivals(t *testing.T) {
+	snap := &api.Snapshot{Cluster: &api.Cluster{}, Services: map[api.ServiceID]*api.Service{}}
+	var ports []api.Port
+	for i := range 100 {
+		port := api.Port{Published: uint16(1000 + i/2), Target: 80, Protocol: api.TCP}
+		id := api.ServiceID(rune('A' + i))
+		snap.Services[id] = &api.Service{ID: id, Spec: api.ServiceSpec{Name: string(id), Ports: []api.Port{port}}}
+		ports = append(ports, port)
+	}
+	publishers := PublishersOf(snap, ports)
+	for _, svc := range snap.Services {
+		if rivals := publishers.rivals(svc); len(rivals) != 1 || publishers.Conflict(svc) == nil {
+			t.Fatalf("%s has %d rivals, and the conflict %v", svc.ID, len(rivals), publishers.Conflict(svc))
+		}
+	}
+}
