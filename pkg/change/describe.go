@@ -3,6 +3,7 @@ package change
 import (
 	"cmp"
 	"fmt"
+	"reflect"
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -31,11 +32,12 @@ func (p *Plan) Describe() *api.Plan {
 		planned := named[svc.ID]
 		planned.Name, planned.Action = svc.Spec.Name, cmp.Or(planned.Action, api.ActionUpdated)
 		old := before.Services[svc.ID]
-		if old != nil {
+		switch {
+		case old == nil:
+			planned.Action, planned.Fields = api.ActionCreated, []api.FieldChange{{Field: "image", To: svc.Spec.Task.Image}}
+		case old != svc:
 			planned.Fields = specDifference(&old.Spec, &svc.Spec, known(svc.Stack))
 			planned.Note = withScaleNote(planned.Note, old, svc)
-		} else {
-			planned.Action, planned.Fields = api.ActionCreated, []api.FieldChange{{Field: "image", To: svc.Spec.Task.Image}}
 		}
 		plan.Services = append(plan.Services, planned)
 		if svc.InCanary() && taskSpec(&old.Spec, &svc.Spec) && !old.Spec.Task.Singleton {
@@ -126,7 +128,7 @@ func Compare(old, next []api.ServiceSpec, known *passwords.Known) []api.PlannedS
 			list = append(list, api.PlannedService{Name: name, Action: api.ActionCreated, Fields: []api.FieldChange{{Field: "image", To: is.Task.Image}}})
 		case is == nil:
 			list = append(list, api.PlannedService{Name: name, Action: api.ActionRemoved})
-		default:
+		case !reflect.DeepEqual(was, is):
 			if fields := specDifference(was, is, known); len(fields) > 0 {
 				list = append(list, api.PlannedService{Name: name, Action: api.ActionUpdated, Fields: fields})
 			}
