@@ -118,6 +118,11 @@ func (m *callMap) markAvoided(problems []api.Problem, only string) {
 // many outside destinations are summed up.
 func drawCalls(calls []api.NetCall, stacks map[string]string, all bool) (m callMap) {
 	boxes, outside := make(map[[2]string]*box), make(map[string]int)
+	type link struct {
+		from, to *box
+		refused  bool
+	}
+	arrows := make(map[link]*arrow)
 	boxOf := func(name, partner string) *box {
 		stack, service := stacks[name]
 		if !service {
@@ -140,12 +145,15 @@ func drawCalls(calls []api.NetCall, stacks map[string]string, all bool) (m callM
 		}
 		from, to := boxOf(c.From, host), boxOf(host, c.From)
 		from.Refused, to.Refused = false, to.Refused && refused
-		at := slices.IndexFunc(m.Arrows, func(a *arrow) bool { return a.From == from && a.To == to && a.Refused == refused })
-		if at < 0 {
-			at, m.Arrows, to.callers = len(m.Arrows), append(m.Arrows, &arrow{From: from, To: to, Refused: refused}), append(to.callers, from)
+		a := arrows[link{from, to, refused}]
+		if a == nil {
+			a = &arrow{From: from, To: to, Refused: refused}
+			arrows[link{from, to, refused}] = a
+			m.Arrows = append(m.Arrows, a)
+			to.callers = append(to.callers, from)
 		}
 		ports := cmp.Or(strings.TrimPrefix(api.Target{Ports: c.To.Ports}.String(), ":"), "any port")
-		if a := m.Arrows[at]; !slices.Contains(a.Ports, ports) {
+		if !slices.Contains(a.Ports, ports) {
 			a.Ports = append(a.Ports, ports)
 		}
 	}

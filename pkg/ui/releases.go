@@ -78,10 +78,16 @@ func (v *visit) lastRelease() *releaseRow {
 // checkImages marks the releases that cannot return, as soon as the nodes have answered.
 func (v *visit) checkImages(stack string, rows []*releaseRow) {
 	checked, _ := lately(v, api.CallReleases, &api.ReleasesRequest{Stack: stack, Check: true}, imagesAge)
+	type key struct {
+		stack string
+		at    int64 // a stack that is deployed again repeats the numbers
+	}
+	reasons := make(map[key]string)
+	for _, r := range checked.Releases {
+		reasons[key{r.Stack, r.At.UnixNano()}] = r.CannotReturn
+	}
 	for _, row := range rows {
-		if r := find(checked.Releases, func(r *api.Release) bool { return r.Stack == row.Stack && r.At.Equal(row.At) }); r != nil {
-			row.CannotReturn = cmp.Or(row.CannotReturn, r.CannotReturn)
-		}
+		row.CannotReturn = cmp.Or(row.CannotReturn, reasons[key{row.Stack, row.At.UnixNano()}])
 	}
 }
 

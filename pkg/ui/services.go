@@ -31,7 +31,7 @@ func (v *visit) serviceRow(s *api.ServiceEntry) *serviceRow {
 	if verdict.HasProblem() || verdict.Standing == overview.Busy {
 		row.Note = verdict.Why
 	}
-	if u := find(v.Usage.Services, func(u *api.ServiceUsage) bool { return u.ID == s.ID }); u != nil && overview.Measured(&v.Cluster, u) {
+	if u := v.loads[s.ID]; u != nil && overview.Measured(&v.Cluster, u) {
 		row.Load, row.Versions = &u.Usage, v.Usage.Details[u.ID].Versions
 	}
 	return row

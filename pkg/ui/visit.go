@@ -45,6 +45,8 @@ type visit struct {
 	number   string    // of the release in the address
 	lastLine time.Time // of the log that the browser shows already
 
+	loads map[api.ServiceID]*api.ServiceUsage // of Usage
+
 	incomplete bool       // an answer is missing, and may arrive soon
 	log        *logFilter // the output that follows the view; nil: none
 }
@@ -91,6 +93,10 @@ func (v *visit) loadCluster() error {
 	v.Nodes, v.Services, v.Found = nodes.Nodes, services.Services, services.Problems
 	v.Usage, _ = lately(v, api.CallUsage, &api.UsageRequest{}, usageAge)
 	v.Cluster = *overview.Observed(&v.Cluster)
+	v.loads = make(map[api.ServiceID]*api.ServiceUsage, len(v.Usage.Services))
+	for i := range v.Usage.Services {
+		v.loads[v.Usage.Services[i].ID] = &v.Usage.Services[i]
+	}
 	v.Problems = overview.Problems(&v.Cluster)
 	return nil
 }
