@@ -3,6 +3,7 @@ package pastroutes
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
@@ -65,13 +66,15 @@ func (r *route) below(o route) bool {
 	return (o.Host == r.Host || o.Host == "*."+domain) && strings.HasPrefix(r.Path+"/", o.Path+"/")
 }
 
-// Restore returns the services of the target with their routes after the rollback. They also keep the other parts of
-// today's specs that api.ServiceSpec.BackTo keeps. since has the services of each release, from the newest to the target.
+// Releases yields the services of a stack's releases, from the newest to the target of the rollback.
+type Releases = iter.Seq[[]api.ServiceSpec]
+
+// Restore returns specs, the services of the target, with their routes after the rollback. They also keep the other
+// parts of today's specs that api.ServiceSpec.BackTo keeps.
 //
 // No route takes its form from the target, which may lack a password that came later. Today's routes stay, and
 // a route that the stack has lost since returns in its last form. The target only says which service gets a route.
-func Restore(snap *api.Snapshot, stack string, since [][]api.ServiceSpec) (restored []api.ServiceSpec, warnings []string) {
-	specs := since[len(since)-1]
+func Restore(snap *api.Snapshot, stack string, since Releases, specs []api.ServiceSpec) (restored []api.ServiceSpec, warnings []string) {
 	var own, all []route
 	for _, svc := range find.Services(snap, "") {
 		if all = append(all, routesOf(svc.Spec)...); svc.Stack == stack {
@@ -118,12 +121,12 @@ func assign(routes []route, wanted table, specs []api.ServiceSpec) map[string][]
 
 // lostRoutes returns the last form of the wanted routes that the stack does not have today, and of the protected
 // routes that were below them.
-func lostRoutes(since [][]api.ServiceSpec, wanted, today []route) (lost []route) {
+func lostRoutes(since Releases, wanted, today []route) (lost []route) {
 	missing := without(wanted, today)
-	for _, specs := range since {
-		if len(missing) == 0 {
-			break
-		}
+	if len(missing) == 0 {
+		return nil
+	}
+	for specs := range since {
 		had, sought := routesOf(specs...), tableOf(missing)
 		found := tableOf(slices.DeleteFunc(slices.Clone(had), func(r route) bool { return r.same(sought) == nil }))
 		for _, r := range without(had, slices.Concat(today, lost)) {
@@ -132,6 +135,9 @@ func lostRoutes(since [][]api.ServiceSpec, wanted, today []route) (lost []route)
 			}
 		}
 		missing = without(missing, had)
+		if len(missing) == 0 {
+			break
+		}
 	}
 	return lost
 }

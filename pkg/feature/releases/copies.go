@@ -25,7 +25,10 @@ func dataOf(snap *api.Snapshot, id api.FileID) *api.File {
 func planCopies(snap *api.Snapshot, all map[string]history) (changes []api.Change) {
 	named := make(map[api.FileID]bool)
 	for _, h := range all {
-		for _, s := range h {
+		for i, s := range h {
+			if i > 0 && s.Labels[labelFiles] == h[i-1].Labels[labelFiles] {
+				continue // as with most releases
+			}
 			for id := range strings.FieldsSeq(s.Labels[labelFiles]) {
 				named[api.FileID(id)] = true
 			}

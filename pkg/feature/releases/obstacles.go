@@ -11,25 +11,6 @@ import (
 	"github.com/orch-dev/orch/pkg/find"
 )
 
-// needs is the part of a release's content that decides whether a rollback to it is possible. It takes a fraction of
-// the time to decode.
-type needs struct {
-	Services []struct {
-		Name  string     `json:"name"`
-		Ports []portRule `json:"ports"`
-		Task  struct {
-			NetworkMode api.NetworkMode `json:"networkMode"`
-		} `json:"task"`
-	} `json:"services"`
-	Networks []api.NetworkSpec `json:"networks"`
-	Files    []version         `json:"files"`
-}
-
-// portRule is a part of an api.Port.
-type portRule struct {
-	Allow api.Sources `json:"allow"`
-}
-
 // today is what rollbacks must know of the present state. One value serves all releases of all stacks.
 type today struct {
 	snap         *api.Snapshot
@@ -52,37 +33,38 @@ func todayOf(snap *api.Snapshot) *today {
 	return t
 }
 
-// checked returns the releases of one stack with CannotReturn. It decodes each release once, and does not know whether
-// the images still exist.
-func (t *today) checked(h history) ([]api.Release, error) {
-	list, stack := make([]api.Release, len(h)), h.last().stack()
-	var blocked error // all releases from here back
+// checked returns the releases of one stack with CannotReturn. It does not know whether the images still exist.
+func (t *today) checked(h history, known *knownNeeds) ([]api.Release, error) {
+	list, err := h.releases()
+	if err != nil {
+		return nil, err
+	}
+	stack := h.last().stack()
+	var blocked error // it applies to all earlier releases too
 	if t.guarded[stack] == nil {
 		blocked = find.NoStack(stack)
 	}
 	guarded := maps.Collect(maps.All(t.guarded[stack])) // in the last form of each service
+	var n needs
 	for i, s := range slices.Backward(h) {
-		var n needs
-		r, err := readAs(s, &n)
-		if err != nil && r.Number == 0 {
-			return nil, err
-		}
+		r := &list[i]
+		n, err = known.of(s, n)
 		blocked = cmp.Or(blocked, err)
-		if why := cmp.Or(blocked, n.checkPorts(r.Number, guarded), t.checkObjects(&r, n.Networks, n.Files)); why != nil {
+		opensPort := n.checkPorts(r.Number, guarded)
+		if why := cmp.Or(blocked, opensPort, t.checkObjects(r, n.networks, n.files)); why != nil {
 			r.CannotReturn = why.Error()
 		}
-		list[i] = r
 	}
 	return list, nil
 }
 
 // checkPorts refuses a release that would open a guarded port. It adds the services that guarded does not have yet.
-func (n *needs) checkPorts(release int, guarded map[string]bool) (refusal error) {
-	for _, svc := range n.Services {
-		if _, isKnown := guarded[svc.Name]; !isKnown {
-			guarded[svc.Name] = slices.ContainsFunc(svc.Ports, func(p portRule) bool { return p.Allow.Restricts() })
+func (n needs) checkPorts(release int, guarded map[string]bool) (refusal error) {
+	for _, svc := range n.services {
+		if _, isKnown := guarded[svc.name]; !isKnown {
+			guarded[svc.name] = svc.isGuarded
 		}
-		refusal = cmp.Or(refusal, checkNetworkMode(release, svc.Name, svc.Task.NetworkMode, guarded[svc.Name]))
+		refusal = cmp.Or(refusal, checkNetworkMode(release, svc.name, svc.mode, guarded[svc.name]))
 	}
 	return refusal
 }

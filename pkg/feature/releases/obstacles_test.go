@@ -29,7 +29,7 @@ func TestHistorySaysWhatARollbackSays(t *testing.T) {
 	c.commit(api.Change{File: change.NewFile(api.FileSpec{Class: api.ClassConfig, Name: "taken"}, "blog", c.newID, c.now)})
 
 	var got []string
-	for _, r := range must(listChecked(c.snap(), histories(c.snap()))) {
+	for _, r := range must(listChecked(c.snap(), histories(c.snap()), new(knownNeeds))) {
 		var refusal string
 		if _, err := planRollback(c.snap(), &api.RollBackStackRequest{Stack: "shop", To: r.Number}); err != nil {
 			refusal = err.Error()
@@ -63,12 +63,30 @@ func withHistory(t *testing.T, services, releases int) *cluster {
 }
 
 func TestAllocationsOfTheHistory(t *testing.T) {
-	const services, limit = 20, 25 // for each service of each release
-	snap := withHistory(t, services, api.MaxReleases).snap()
-	all := testing.AllocsPerRun(1, func() { must(listChecked(snap, histories(snap))) })
-	if each := all / services / api.MaxReleases; each > limit {
-		t.Errorf("%.0f allocations for each service of each release, want at most %d", each, limit)
+	const services = 20
+	snap, known := withHistory(t, services, api.MaxReleases).snap(), new(knownNeeds)
+	check := func(what string, limit float64, list func()) { // the limit is for each service of each release
+		if each := testing.AllocsPerRun(1, list) / services / api.MaxReleases; each > limit {
+			t.Errorf("%s: %.0f allocations for each service of each release, want at most %.0f", what, each, limit)
+		}
 	}
+	check("the first list", 25, func() { must(listChecked(snap, histories(snap), new(knownNeeds))) })
+	check("a later list", 7, func() { must(listChecked(snap, histories(snap), known)) })
+}
+
+// A stack that is removed and deployed again repeats the IDs of its releases.
+func TestHistoryForgetsReplacedReleases(t *testing.T) {
+	c, known := newCluster(t), new(knownNeeds)
+	firstReason := func() string { return must(listChecked(c.snap(), histories(c.snap()), known))[0].CannotReturn }
+	remove := change.RemoveStacks{RemoveStacksRequest: &api.RemoveStacksRequest{Stacks: []string{"shop"}}}
+	c.do(withFile(deploy(service("web", "web:1")), api.ClassSecret, "key", "hunter22"))
+	c.do(deploy(service("web", "web:2")))
+	c.do(deploy(service("web", "web:3")))
+	equal(t, "the secret is missed", true, strings.Contains(firstReason(), "needs the secret key"))
+	c.do(remove)
+	c.do(deploy(service("web", "web:4")))
+	equal(t, "reason", "", firstReason())
+	equal(t, "remembered releases", 1, len(known.byID))
 }
 
 // A plan that drops releases does not show them. `--format json` prints the same value.
@@ -78,4 +96,15 @@ func TestPlanShowsNoHistory(t *testing.T) {
 	equal(t, "objects of a deploy", nil, plan.Objects)
 	plan = must(c.plan(change.RemoveStacks{RemoveStacksRequest: &api.RemoveStacksRequest{Stacks: []string{"shop"}}})).Describe()
 	equal(t, "objects of a removal", []api.PlannedObject{{Kind: "network", Name: "shop_default", Action: api.ActionRemoved}}, plan.Objects)
+}
+
+// A rollback decodes no release between its target and today, as long as the stack still has what the target has.
+func TestAllocationsOfARollback(t *testing.T) {
+	allocations := func(releases int) float64 {
+		snap := withHistory(t, 20, releases).snap()
+		return testing.AllocsPerRun(1, func() { must(planRollback(snap, &api.RollBackStackRequest{Stack: "shop", To: 1})) })
+	}
+	if few, many := allocations(2), allocations(api.MaxReleases); many > 1.2*few {
+		t.Errorf("%.0f allocations with 2 releases, and %.0f with %d", few, many, api.MaxReleases)
+	}
 }

@@ -5,7 +5,7 @@
 //	outcome.go   the leader's step, which records how a release has ended; copies.go keeps old secrets and configs
 //	goal.go      which services a release answers for; judge.go gives commands and notifications the same answer
 //	rollback.go  turns a release into a deploy; rules.go keeps its ports guarded
-//	obstacles.go says why a rollback to a release is impossible
+//	obstacles.go says why a rollback to a release is impossible; needs.go keeps what decides that
 //	atomic.go    returns a stack from a failed atomic release; atomic_steps.go, atomic_guards.go and atomic_outage.go say what stays
 //	undone.go    keeps a rollback from returning to what an earlier one has undone; skipped.go, to what has never worked
 //	secrets.go   keeps a rollback from bringing back a revoked secret
@@ -34,7 +34,7 @@ func New() feature.Feature {
 		RunLeader: returnFailed,
 		Judge:     judge,
 		ServeManager: func(mux *rpc.Mux, m *feature.Manager) {
-			s := server{m}
+			s := server{m, new(knownNeeds)}
 			rpc.Serve(mux, api.CallReleases, s.list)
 			rpc.Serve(mux, api.CallDiffReleases, s.diff)
 			rpc.Serve(mux, api.CallPlanRollBack, s.planRollBack)
@@ -49,7 +49,10 @@ func List(snap *api.Snapshot) ([]api.Release, error) {
 }
 
 // server answers the managers' procedures.
-type server struct{ *feature.Manager }
+type server struct {
+	*feature.Manager
+	known *knownNeeds
+}
 
 // state includes the leader's next step, so that a command after a deploy sees the deploy's outcome.
 func (s server) state() *api.Snapshot {
@@ -71,7 +74,7 @@ func (s server) list(ctx context.Context, req *api.ReleasesRequest) (*api.Releas
 		list, err := slices.Concat(api.Sorted(all)...).releases()
 		return &api.ReleaseList{Releases: list}, err
 	}
-	list, err := listChecked(snap, all)
+	list, err := listChecked(snap, all, s.known)
 	if err != nil {
 		return nil, err
 	}
@@ -86,10 +89,11 @@ func (s server) list(ctx context.Context, req *api.ReleasesRequest) (*api.Releas
 }
 
 // listChecked is like List for some stacks, and sets CannotReturn unless only images are missing.
-func listChecked(snap *api.Snapshot, all map[string]history) ([]api.Release, error) {
+func listChecked(snap *api.Snapshot, all map[string]history, known *knownNeeds) ([]api.Release, error) {
+	known.forgetRemoved(snap)
 	list, now := []api.Release{}, todayOf(snap)
 	for _, h := range api.Sorted(all) {
-		checked, err := now.checked(h)
+		checked, err := now.checked(h, known)
 		if err != nil {
 			return nil, err
 		}

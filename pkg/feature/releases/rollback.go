@@ -44,16 +44,13 @@ func planRollback(snap *api.Snapshot, req *api.RollBackStackRequest) (*rollback,
 		RollbackTo: b.target.Number, Basis: snap,
 		DeployRequest: &api.DeployRequest{Stack: req.Stack, Message: req.Message, Prune: true, Resolve: api.ResolveNever}, // the pins stay
 	}
-	since, err := h[at+1:].servicesNewestFirst()
-	if err != nil {
-		return nil, err
-	}
-	since = append(since, c.Services)
-	b.Services, b.warnings = pastroutes.Restore(snap, req.Stack, since)
+	since := &past{unread: h[at:]}
+	b.Services, b.warnings = pastroutes.Restore(snap, req.Stack, since.services, c.Services)
 	if req.To == 0 {
 		b.warnOfSkipped(h[at+1:len(h)-1], h.undone())
 	}
-	if err := b.keepRules(since); err != nil {
+	refusal := b.keepRules(since)
+	if err := cmp.Or(since.err, refusal); err != nil {
 		return nil, err
 	}
 	if req.KeepSecrets {
@@ -77,22 +74,22 @@ func (h history) target(snap *api.Snapshot, req *api.RollBackStackRequest) (int,
 	if req.To != 0 {
 		return h.index(req.To)
 	}
-	list, err := h.releases()
-	if err != nil {
-		return 0, err
-	}
 	present, undone := h.last().number(), h.undone()
-	for at, r := range slices.Backward(list) {
-		switch {
-		case r.Number == present && r.RollbackTo != 0 && r.Outcome != api.ReleaseFailed:
-			present = r.RollbackTo
-		case r.Number >= present, !r.IsGood(), undone[r.Number]:
-		case !h[at].sameAs(snap, h.last()):
+	for at, s := range slices.Backward(h) {
+		if s.number() == present && s.outcome() != api.ReleaseFailed {
+			r, err := s.read(nil)
+			if err != nil {
+				return 0, err
+			}
+			present = cmp.Or(r.RollbackTo, present)
+		}
+		isCandidate := s.number() < present && s.isGood() && !undone[s.number()]
+		if isCandidate && !s.sameAs(snap, h.last()) {
 			return at, nil
 		}
 	}
 	lack := "has no successful release before it"
-	if slices.ContainsFunc(list, func(r api.Release) bool { return r.Number < present && undone[r.Number] }) {
+	if slices.ContainsFunc(h, func(s stored) bool { return s.number() < present && undone[s.number()] }) {
 		lack = "each successful release before it has the same content, or was undone by a rollback"
 	}
 	return 0, api.Errorf(api.CodeConflict, "stack %[1]s is at the state of release %[2]d, and %[3]s: choose one with --to (see `orch stack history %[1]s`)",
@@ -112,18 +109,6 @@ func (b *rollback) warnOfSkipped(passed history, undone map[int]bool) {
 			return
 		}
 	}
-}
-
-// servicesNewestFirst returns the services of each release.
-func (h history) servicesNewestFirst() (all [][]api.ServiceSpec, _ error) {
-	for _, s := range slices.Backward(h) {
-		var c content
-		if _, err := s.read(&c); err != nil {
-			return nil, err
-		}
-		all = append(all, c.Services)
-	}
-	return all, nil
 }
 
 // keepSettings keeps a scale that a user has set by hand. A service that comes back gets the credentials that the

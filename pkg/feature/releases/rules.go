@@ -2,6 +2,7 @@ package releases
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -11,8 +12,42 @@ import (
 // A rollback opens no port. Each port and service keeps the rules for clients of its last form, which is today's
 // unless it was removed since. The release's rules apply only where the last form has none.
 
-// forms has the services of a stack today, and then in each release back to the rollback's target.
-type forms []form
+// forms yields the services of a stack today, and then in each release back to the rollback's target.
+type forms iter.Seq[*form]
+
+// past has the releases from a rollback's target on. It decodes one only when it is asked for, because most services,
+// ports and routes of the target still exist today.
+type past struct {
+	unread history
+	read   []*form // the newest first
+	err    error   // of the first unreadable release, which ends the list
+}
+
+// forms yields the releases, the newest first.
+func (p *past) forms(yield func(*form) bool) {
+	for i := 0; i < len(p.read) || p.readNext(); i++ {
+		if !yield(p.read[i]) {
+			return
+		}
+	}
+}
+
+// services is like forms.
+func (p *past) services(yield func([]api.ServiceSpec) bool) {
+	p.forms(func(f *form) bool { return yield(f.specs) })
+}
+
+func (p *past) readNext() bool {
+	if len(p.unread) == 0 || p.err != nil {
+		return false
+	}
+	var c content
+	if _, p.err = p.unread.last().read(&c); p.err != nil {
+		return false
+	}
+	p.unread, p.read = p.unread[:len(p.unread)-1], append(p.read, formOf(c.Services))
+	return true
+}
 
 // form has the services of a stack at one time.
 type form struct {
@@ -21,8 +56,8 @@ type form struct {
 	byPublished map[uint16][]int // likewise
 }
 
-func formOf(specs []api.ServiceSpec) form {
-	f := form{specs: specs, byName: make(map[string]int), byPublished: make(map[uint16][]int)}
+func formOf(specs []api.ServiceSpec) *form {
+	f := &form{specs: specs, byName: make(map[string]int), byPublished: make(map[uint16][]int)}
 	for i := range specs {
 		f.byName[specs[i].Name] = i
 		for _, port := range specs[i].Ports {
@@ -34,16 +69,18 @@ func formOf(specs []api.ServiceSpec) form {
 	return f
 }
 
-// keepRules gives the restored services their last rules for clients. since has the releases, the newest first.
-func (b *rollback) keepRules(since [][]api.ServiceSpec) error {
+// keepRules gives the restored services their last rules for clients.
+func (b *rollback) keepRules(since *past) error {
 	var present []api.ServiceSpec
 	for _, svc := range find.Services(b.snap, b.Stack) {
 		present = append(present, svc.Spec)
 	}
-	all := forms{formOf(present)}
-	for _, specs := range since {
-		all = append(all, formOf(specs))
-	}
+	first := formOf(present)
+	all := forms(func(yield func(*form) bool) {
+		if yield(first) {
+			since.forms(yield)
+		}
+	})
 	for i := range b.Services {
 		spec := &b.Services[i]
 		last := all.lastService(spec.Name)
@@ -99,7 +136,7 @@ func isGuarded(port api.Port) bool { return port.Allow.Restricts() }
 
 // lastService returns the last form of a service of the target.
 func (all forms) lastService(name string) *api.ServiceSpec {
-	for _, f := range all {
+	for f := range all {
 		if at, has := f.byName[name]; has {
 			return &f.specs[at]
 		}
@@ -109,7 +146,7 @@ func (all forms) lastService(name string) *api.ServiceSpec {
 
 // lastPort returns the last form of a restored service's port.
 func (all forms) lastPort(restored *api.ServiceSpec, port api.Port) api.Port {
-	for _, f := range all {
+	for f := range all {
 		places := slices.Clone(f.byPublished[port.Published])
 		if at, has := f.byName[restored.Name]; has {
 			places = append(places, at)

@@ -149,8 +149,8 @@ func setFlag(labels map[string]string, name string, isSet bool) {
 // read decodes the release, and its content unless c is nil.
 func (s stored) read(c *content) (api.Release, error) { return readAs(s, c) }
 
-// readAs is read for the whole content or a part of it. If only the content is unreadable, it returns the release too.
-func readAs[C content | needs](s stored, c *C) (r api.Release, _ error) {
+// readAs is read for the whole content or a part of it.
+func readAs[C content | brief](s stored, c *C) (r api.Release, _ error) {
 	zip, err := gzip.NewReader(bytes.NewReader(s.Data))
 	if err == nil {
 		values := json.NewDecoder(zip)
@@ -159,14 +159,14 @@ func readAs[C content | needs](s stored, c *C) (r api.Release, _ error) {
 		}
 	}
 	if err != nil {
-		err = fmt.Errorf("read release %s: %w", s.Name, err)
+		return r, fmt.Errorf("read release %s: %w", s.Name, err)
 	}
 	r.Outcome, r.Why = s.outcome(), s.Labels[labelWhy]
 	r.Skipped = s.Labels[labelSkipped] != ""
 	r.Atomic = s.isAtomic()
 	r.ReturnsFrom = s.returnsFrom()
 	r.NotReturned = s.notReturned()
-	return r, err
+	return r, nil
 }
 
 // sameAs reports whether two releases have the same content, whichever command has deployed them.
