@@ -9,6 +9,7 @@ import (
 
 	"github.com/orch-dev/orch/internal/logfilter"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/internal/logbatch"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
@@ -36,14 +37,26 @@ func ServeOutput(mux *rpc.Mux, output Output, filter logfilter.Filter, kept func
 	}
 	rpc.Serve(mux, api.CallKeptLogs, func(_ context.Context, req *api.KeptLogsRequest) (*api.KeptLogs, error) { return kept(req), nil })
 	rpc.ServeStream(mux, api.CallTaskLogs, func(ctx context.Context, req *api.TaskLogsRequest, send func(*api.LogChunk) error) error {
-		err := filter.Read(ctx, func(ctx context.Context, options api.LogOptions, send func(*api.LogChunk) error) error {
+		ofTask := func(ctx context.Context, options api.LogOptions, send func(*api.LogChunk) error) error {
 			return all(ctx, req.Task, options, send)
-		}, req.Options, send)
+		}
+		err := logbatch.Send(req.Options, paceOf(req.Options), send, func(add func(*api.LogChunk) error) error {
+			return filter.Read(ctx, ofTask, req.Options, add)
+		})
 		if err != nil && (ctx.Err() != nil || errors.Is(err, api.ErrRuntimeUnavailable)) { // a manager that follows the output asks again
 			return api.Errorf(api.CodeUnavailable, "%v", err)
 		}
 		return err
 	})
+}
+
+// paceOf lets a line wait for others only if the next line or the end of the log follows at once. The engine delivers
+// lines one by one, so batches would stay small otherwise.
+func paceOf(options api.LogOptions) logbatch.Pace {
+	if options.Follow || options.Grep != "" || options.Access != "" {
+		return logbatch.AtOnce
+	}
+	return logbatch.WhenFull
 }
 
 // chunkWriter sends what a task wrote to one of its outputs. Each Write has a line, or a part of one,

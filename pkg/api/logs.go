@@ -19,6 +19,8 @@ type LogOptions struct {
 	Grep string `json:",omitempty"`
 	// Resume continues a stream that broke. It replaces Tail and Since.
 	Resume *LogResume `json:",omitempty"`
+	// Batches lets the sender put many chunks into one message: see LogChunk.Batch. Version 0.6.0 ignores it.
+	Batches bool `json:",omitempty"`
 }
 
 // LogResume tells a manager how far a caller has read a log. The caller drops the chunks that it gets again.
@@ -66,6 +68,29 @@ type LogChunk struct {
 	Notice bool `json:"notice,omitempty"`
 	// Filtered confirms that the sender has applied LogOptions.Grep. Version 0.6.0 ignores that option.
 	Filtered bool `json:"filtered,omitempty"`
+	// Batch replaces all other fields. Only a caller that has set LogOptions.Batches gets it.
+	Batch *LogBatch `json:"batch,omitempty"`
+}
+
+// LogBatch is a sequence of chunks. From, At and Sizes have an element for each chunk: JSON decodes such lists much
+// faster than objects.
+type LogBatch struct {
+	Sources []LogSource `json:"sources"`
+	From    []int       `json:"from"`  // index in Sources
+	At      []int64     `json:"at"`    // Unix time in nanoseconds; 0: unknown
+	Sizes   []int       `json:"sizes"` // bytes of Data
+	// Data follows the message's JSON and a line break, as it is. As base64 it would be most of a log's cost.
+	Data []byte `json:"-"`
+}
+
+// LogSource has the fields of a LogChunk that many chunks share.
+type LogSource struct {
+	Task     string `json:"task,omitempty"`
+	TaskID   TaskID `json:"taskID,omitempty"`
+	Node     string `json:"node,omitempty"`
+	Stderr   bool   `json:"stderr,omitempty"`
+	Notice   bool   `json:"notice,omitempty"`
+	Filtered bool   `json:"filtered,omitempty"`
 }
 
 // The beginnings of the lines that a node puts in place of output that is gone.
@@ -120,4 +145,6 @@ type KeptLog struct {
 	// All output is between Started and Ended, by the node's clock.
 	Started time.Time `json:"started,omitzero"`
 	Ended   time.Time `json:"ended"`
+	// Empty says that the task has printed nothing, so nobody needs to ask for its output.
+	Empty bool `json:"empty,omitempty"`
 }

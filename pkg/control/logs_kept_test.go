@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/internal/logbatch"
 )
 
 // newLogSite returns a site whose node is of this release.
@@ -171,6 +172,38 @@ func TestAccessLogNamesRemovedNodes(t *testing.T) {
 	s.removeNode(t, "2", "n2")
 	got, err := s.logsOf(t, api.ServiceLogsRequest{Service: "a_web", Access: true, Options: api.LogOptions{Since: s.Observe.Now().Add(-time.Hour)}})
 	if diff := cmp.Diff([]string{"orch: requests may be missing: node n2 was removed"}, got); err != nil || diff != "" {
+		t.Errorf("%v (-want +got):\n%s", err, diff)
+	}
+}
+
+// A query makes no call for a task that has printed nothing. The site's node would answer each call with a line.
+func TestLogsOfTasksWithoutOutput(t *testing.T) {
+	s := newLogSite(t)
+	s.kept.Logs = []api.KeptLog{{Task: "quiet", Stack: "a", Service: "a_job", Ended: time.Unix(1, 0), Empty: true}}
+	for _, services := range [][]string{nil, {"job"}} {
+		if got, err := s.logsOf(t, api.StackLogsRequest{Stack: "a", Services: services}); len(got) > 0 || err != nil {
+			t.Errorf("services %q: got %q, %v", services, got, err)
+		}
+	}
+}
+
+// A caller that asks for batches gets the same chunks, and none in a message of its own.
+func TestLogsInBatches(t *testing.T) {
+	s := newSiteWithOldLogs(t)
+	req := api.StackLogsRequest{Stack: "a"}
+	want := must(s.logsOf(t, req))
+	req.Options.Batches = true
+	var got []string
+	err := s.Observe.StackLogs(deadline(t), &req, func(message *api.LogChunk) error {
+		if message.Batch == nil {
+			t.Errorf("no batch: %+v", message)
+		}
+		return logbatch.Unpack(message, func(chunk *api.LogChunk) error {
+			got = append(got, strings.TrimSpace(string(chunk.Data)))
+			return nil
+		})
+	})
+	if diff := cmp.Diff(want, got); diff != "" || err != nil {
 		t.Errorf("%v (-want +got):\n%s", err, diff)
 	}
 }

@@ -130,6 +130,9 @@ func newSite(t testing.TB) *site {
 		return &api.KeptLogs{Logs: selected(s.kept.Logs), Gone: selected(s.kept.Gone)}, nil
 	})
 	rpc.ServeStream(mux, api.CallTaskLogs, func(_ context.Context, req *api.TaskLogsRequest, send func(*api.LogChunk) error) error {
+		if !req.Options.Batches { // this node ignores the wish, as one of 0.6.0 does
+			t.Error("the leader asks for a message for each line")
+		}
 		if strings.HasPrefix(string(req.Task), "silent") {
 			return api.Errorf(api.CodeNotFound, "nothing of %s is here", req.Task)
 		}

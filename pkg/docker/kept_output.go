@@ -70,6 +70,7 @@ func (e *Engine) keepOutput(ctx context.Context, id api.TaskID, container string
 	if !bytes.Equal(text, o.text) || o.cut { // the whole log may have any size
 		size = wholeLogsBytes
 	}
+	log.Empty = len(text) == 0 && !about.Container.State.Running
 	e.index().record(e.cfg.OutputDir, log, size)
 }
 

@@ -151,6 +151,9 @@ func TestSilentTaskHasAnEmptyLog(t *testing.T) {
 	if got := outputs(t, e, task.ID, api.LogOptions{}); got != [2]string{} {
 		t.Errorf("the log has %q", got)
 	}
+	if logs := e.index().Logs; len(logs) != 1 || !logs[0].Empty {
+		t.Errorf("the index does not spare managers the call: %+v", logs)
+	}
 }
 
 // A task is removed even if its output cannot be read or saved.

@@ -3,10 +3,12 @@ package docker
 import (
 	"bufio"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"time"
 
@@ -121,8 +123,43 @@ func (e *Engine) outputOf(ctx context.Context, c *container.InspectResponse, opt
 	if c.Config.Tty { // stdout and stderr are one stream
 		return copyLines(orDiscard(stdout), res)
 	}
-	_, err = stdcopy.StdCopy(orDiscard(stdout), orDiscard(stderr), res)
-	return err
+	return copyFrames(orDiscard(stdout), orDiscard(stderr), res)
+}
+
+// copyFrames copies the log of a container without a terminal, with one Write for each message of the engine.
+// stdcopy.StdCopy does the same, but moves its whole buffer of 32 KiB after each message.
+func copyFrames(stdout, stderr io.Writer, res io.Reader) error {
+	frames := bufio.NewReader(res)
+	header := make([]byte, 8) // the stream, three zeroes, and the length
+	var message []byte
+	for {
+		_, err := io.ReadFull(frames, header)
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		stream, size := stdcopy.StdType(header[0]), int(binary.BigEndian.Uint32(header[4:]))
+		if stream > stdcopy.Systemerr {
+			return fmt.Errorf("the engine has sent the unknown stream %d", stream)
+		}
+		message = slices.Grow(message[:0], size)[:size]
+		if _, err := io.ReadFull(frames, message); err != nil {
+			return err
+		}
+		switch stream {
+		case stdcopy.Systemerr:
+			err = fmt.Errorf("error from daemon in stream: %s", message)
+		case stdcopy.Stderr:
+			_, err = stderr.Write(message)
+		default:
+			_, err = stdout.Write(message)
+		}
+		if err != nil {
+			return err
+		}
+	}
 }
 
 func orDiscard(w io.Writer) io.Writer {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/internal/logbatch"
 )
 
 // maxPositions keeps a request below the size limit for viewers. The output of further tasks is sent again,
@@ -14,18 +15,21 @@ import (
 const maxPositions = 500
 
 // Logs passes each chunk of a log to each exactly once, also if the stream breaks. open requests the log with the
-// given options. waiting is Policy.Waiting. Logs fails if the leader ignores options.Grep.
+// given options, and passes on its messages, each of which may be a batch.
+// waiting is Policy.Waiting. Logs fails if the leader ignores options.Grep.
 func Logs(ctx context.Context, options api.LogOptions, waiting func(error),
 	open func(context.Context, api.LogOptions, func(*api.LogChunk) error) error, each func(*api.LogChunk) error) error {
+	options.Batches = true
 	read := make(positions)
 	announced := make(map[string]bool) // each attempt repeats the notices that belong to no task
 	var start time.Time
 	return Follow(ctx, Policy{Endless: options.Follow, Waiting: waiting}, func(ctx context.Context, each func(*api.LogChunk) error) error {
+		unpack := func(message *api.LogChunk) error { return logbatch.Unpack(message, each) }
 		if start.IsZero() {
 			start = time.Now()
-			return open(ctx, options, each)
+			return open(ctx, options, unpack)
 		}
-		return open(ctx, read.rest(options, time.Since(start)), each)
+		return open(ctx, read.rest(options, time.Since(start)), unpack)
 	}, func(chunk *api.LogChunk) error {
 		if options.Grep != "" && !chunk.Filtered && !chunk.Notice {
 			return api.Errorf(api.CodeConflict, "--grep needs orch %s on the leader: upgrade it with `orch cluster upgrade`, or pipe the output to grep", api.ThisRelease)

@@ -43,6 +43,9 @@ func TestLogsContinue(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					limits := []int{breakAt, again, len(all)}
 					open := func(_ context.Context, options api.LogOptions, each func(*api.LogChunk) error) error {
+						if !options.Batches {
+							t.Error("an attempt asks for a message for each line")
+						}
 						left := limits[0]
 						limits = limits[1:]
 						for _, c := range all {

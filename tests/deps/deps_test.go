@@ -161,10 +161,10 @@ var rules = map[string]rule{
 
 	// Loops.
 	"pkg/acme":    {ours: []string{"pkg/api", "pkg/pki", "pkg/acme/certs"}, outside: []string{"github.com/mholt/acmez", "github.com/go-acme/lego", "github.com/miekg/dns"}},
-	"pkg/agent":   {ours: loop("internal/logfilter", "pkg/internal/crash", "pkg/rpc")},
+	"pkg/agent":   {ours: loop("internal/logfilter", "pkg/internal/crash", "pkg/internal/logbatch", "pkg/rpc")},
 	"pkg/control": {ours: loop("internal/label", "pkg/feature", "pkg/internal/audit", "pkg/rpc", "pkg/control/agents", "pkg/control/attach", "pkg/control/images", "pkg/control/internal/breakin", "pkg/control/members", "pkg/control/observe", "pkg/control/resources", "pkg/control/services", "pkg/control/settings")},
 	"pkg/leader":  {ours: loop("pkg/capacity", "pkg/internal/migration", "consensus", "consensus/store")},
-	"pkg/metrics": {ours: loop("pkg/atomicfile", "pkg/dataplane", "pkg/dns", "pkg/feature", "pkg/overview", "pkg/plain", "pkg/reboot", "consensus"), outside: []string{"github.com/prometheus/client_golang"}},
+	"pkg/metrics": {ours: loop("pkg/atomicfile", "pkg/dataplane", "pkg/dns", "pkg/feature", "pkg/overview", "pkg/plain", "pkg/reboot", "consensus"), outside: []string{"github.com/prometheus/client_golang", "github.com/prometheus/client_model"}},
 
 	// The name server's process, and the daemon's side of it.
 	"pkg/nameserver": {ours: []string{"pkg/internal/detached", "pkg/api", "pkg/dataplane", "pkg/dns", "pkg/netdev"}},
@@ -174,7 +174,7 @@ var rules = map[string]rule{
 	"pkg/control/attach":           {ours: feature()},
 	"pkg/control/images":           {ours: feature(), outside: []string{"github.com/docker/go-units"}},
 	"pkg/control/members":          {ours: feature("pkg/leader", "pkg/reboot")},
-	"pkg/control/observe":          {ours: feature("internal/label", "internal/logfilter", "pkg/door/accesslog", "pkg/history", "pkg/internal/audit", "pkg/resume", "consensus/store")},
+	"pkg/control/observe":          {ours: feature("internal/label", "internal/logfilter", "pkg/door/accesslog", "pkg/history", "pkg/internal/audit", "pkg/internal/logbatch", "pkg/resume", "consensus/store")},
 	"pkg/control/resources":        {ours: feature()},
 	"pkg/control/services":         {ours: feature("pkg/control/images", "pkg/control/internal/pace", "pkg/overview", "pkg/reboot"), outside: []string{"github.com/docker/go-units"}},
 	"pkg/control/settings":         {ours: feature("pkg/backup", "pkg/leader", "pkg/seal")},
@@ -211,7 +211,7 @@ var rules = map[string]rule{
 	"pkg/feature/dockerapi":          {ours: feature("pkg/dockerview", "pkg/feature/dockerapi/dialect", "pkg/feature/dockerapi/holder", "pkg/feature/dockerapi/swarmapi"), outside: []string{"github.com/moby/moby/api"}},
 	"pkg/feature/dockerapi/holder":   {ours: []string{"pkg/internal/detached"}},
 	"pkg/feature/dockerapi/dialect":  {ours: []string{"pkg/api"}},
-	"pkg/feature/dockerapi/swarmapi": {ours: feature("consensus/store", "pkg/dockerspec", "pkg/dockerview", "pkg/feature/dockerapi/dialect"), outside: []string{"github.com/moby/moby/api"}},
+	"pkg/feature/dockerapi/swarmapi": {ours: feature("consensus/store", "pkg/dockerspec", "pkg/dockerview", "pkg/feature/dockerapi/dialect", "pkg/internal/logbatch"), outside: []string{"github.com/moby/moby/api"}},
 
 	// Keeps connections when a floating address moves.
 	"pkg/feature/addresses/flows": {ours: []string{"pkg/api", "pkg/network", "pkg/rpc"}},
@@ -224,7 +224,9 @@ var rules = map[string]rule{
 	"pkg/internal/audit": {ours: []string{"pkg/api", "pkg/rpc"}},
 
 	// Continues streams at another manager.
-	"pkg/resume": {ours: []string{"pkg/api", "pkg/rpc"}},
+	"pkg/resume": {ours: []string{"pkg/api", "pkg/internal/logbatch", "pkg/rpc"}},
+	// Nodes, managers and clients share the batches of logs.
+	"pkg/internal/logbatch": {ours: []string{"pkg/api"}},
 
 	// The web page, a client of the API like the command line.
 	"pkg/ui": {ours: []string{"internal/label", "pkg/api", "pkg/acme/certs", "pkg/change", "pkg/overview", "pkg/passwords", "pkg/pki", "pkg/plain", "pkg/resume", "pkg/rpc"}, outside: []string{"golang.org/x/net/netutil"}},

@@ -17,6 +17,7 @@ import (
 // keptLogs is what the nodes have of ended tasks. The state has forgotten most of these tasks.
 type keptLogs struct {
 	tasks   []*api.Task        // with only the fields that a node knows
+	silent  map[string]bool    // the services of the tasks that have printed nothing, and are not among tasks
 	gone    map[string]goneLog // by service: the latest output that a node has removed
 	unknown []*api.LogChunk    // notices about nodes that have not answered, or were removed
 	absent  []api.NodeID       // the nodes that unknown calls down or removed
@@ -35,7 +36,7 @@ func wantsOnlyTheEnd(options api.LogOptions) bool {
 
 // askKept asks all nodes for the kept logs of a stack, or of some of its services.
 func (s *Server) askKept(ctx context.Context, stack string, services []string, options api.LogOptions) *keptLogs {
-	kept := &keptLogs{gone: make(map[string]goneLog)}
+	kept := &keptLogs{silent: make(map[string]bool), gone: make(map[string]goneLog)}
 	subject := stack
 	if len(services) == 1 {
 		subject = services[0]
@@ -73,6 +74,10 @@ func (s *Server) askKept(ctx context.Context, stack string, services []string, o
 			continue
 		}
 		for _, log := range a.Answer.Logs {
+			if log.Empty {
+				kept.silent[log.Service] = true
+				continue
+			}
 			kept.tasks = append(kept.tasks, &api.Task{
 				ID: log.Task, ServiceName: log.Service, Slot: log.Slot, NodeID: a.Node, CreatedAt: log.Started,
 				Status: api.TaskStatus{State: api.TaskShutdown},
@@ -123,10 +128,10 @@ func knowsAllTasks(snap *api.Snapshot, svc *api.Service) bool {
 // knows reports whether a node has or had output of a service. The empty name stands for any service.
 func (k *keptLogs) knows(service string) bool {
 	if service == "" {
-		return len(k.tasks) > 0 || len(k.gone) > 0
+		return len(k.tasks) > 0 || len(k.silent) > 0 || len(k.gone) > 0
 	}
 	_, had := k.gone[service]
-	return had || slices.ContainsFunc(k.tasks, func(t *api.Task) bool { return t.ServiceName == service })
+	return had || k.silent[service] || slices.ContainsFunc(k.tasks, func(t *api.Task) bool { return t.ServiceName == service })
 }
 
 // announce tells the caller which output the answer lacks.

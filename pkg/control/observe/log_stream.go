@@ -13,6 +13,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/internal/logbatch"
 	"github.com/orch-dev/orch/pkg/resume"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
@@ -360,7 +361,11 @@ func (s *Server) taskLogs(ctx context.Context, from *source, options api.LogOpti
 		return errors.New("the node is down")
 	}
 	ask := func(ctx context.Context, options api.LogOptions, send func(*api.LogChunk) error) error {
-		return rpc.Follow(ctx, s.Peers.Node(from.node), api.CallTaskLogs, &api.TaskLogsRequest{Task: from.task.ID, Options: options}, send)
+		options.Batches = true
+		req := &api.TaskLogsRequest{Task: from.task.ID, Options: options}
+		return rpc.Follow(ctx, s.Peers.Node(from.node), api.CallTaskLogs, req, func(message *api.LogChunk) error {
+			return logbatch.Unpack(message, send)
+		})
 	}
 	err := ask(ctx, options, func(chunk *api.LogChunk) error {
 		if options.Grep != "" && !chunk.Filtered { // the first chunk shows that

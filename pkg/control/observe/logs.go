@@ -11,6 +11,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/door/accesslog"
 	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/internal/logbatch"
 )
 
 // logFilter does the work of nodes that do not filter.
@@ -23,6 +24,10 @@ type logSubject func(snap *api.Snapshot) (wants func(*api.Task) bool, more bool)
 // ServiceLogs streams the output of a service's tasks, or of one task, including tasks that have
 // ended.
 func (s *Server) ServiceLogs(ctx context.Context, req *api.ServiceLogsRequest, send func(*api.LogChunk) error) error {
+	return logbatch.Send(req.Options, logbatch.AtOnce, send, func(add func(*api.LogChunk) error) error { return s.serviceLogs(ctx, req, add) })
+}
+
+func (s *Server) serviceLogs(ctx context.Context, req *api.ServiceLogsRequest, send func(*api.LogChunk) error) error {
 	options, err := checkedOptions(req.Options)
 	if err != nil {
 		return err
@@ -123,6 +128,10 @@ func oneTask(id api.TaskID) logSubject {
 // StackLogs streams the output of a stack's tasks, as ServiceLogs does for one service. It includes removed
 // services, and with Follow those that are deployed later.
 func (s *Server) StackLogs(ctx context.Context, req *api.StackLogsRequest, send func(*api.LogChunk) error) error {
+	return logbatch.Send(req.Options, logbatch.AtOnce, send, func(add func(*api.LogChunk) error) error { return s.stackLogs(ctx, req, add) })
+}
+
+func (s *Server) stackLogs(ctx context.Context, req *api.StackLogsRequest, send func(*api.LogChunk) error) error {
 	if len(req.Services) > api.MaxNames {
 		return api.Errorf(api.CodeInvalid, "%d names are too many: give at most %d", len(req.Services), api.MaxNames)
 	}

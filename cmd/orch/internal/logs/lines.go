@@ -1,7 +1,9 @@
 package logs
 
 import (
+	"bufio"
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -47,10 +49,13 @@ func (l *lineJoiner) write(chunk *api.LogChunk) error {
 	}
 }
 
+// to returns an output. It flushes the other one, so that a terminal shows both in order.
 func (l *lineJoiner) to(key lineKey) logOutput {
 	if key.stderr {
+		_ = l.out.Flush() // see flush
 		return l.errOut
 	}
+	_ = l.errOut.Flush()
 	return l.out
 }
 
@@ -81,22 +86,26 @@ func (l *lineJoiner) line(key lineKey, text []byte) error {
 	if l.show != nil && !key.stderr {
 		shown = l.show(text)
 	}
-	_, err := fmt.Fprintf(out, "%s%s\n", prefix, shown)
+	_, err := out.WriteString(prefix + shown + "\n")
 	return err
 }
 
-// flush prints last lines without a line break.
-func (l *lineJoiner) flush() {
+// flush prints the buffered lines. After an error, each later write and flush of that output returns it too.
+func (l *lineJoiner) flush() error { return errors.Join(l.out.Flush(), l.errOut.Flush()) }
+
+// finish prints the rest, also last lines without a line break.
+func (l *lineJoiner) finish() error {
 	for key, data := range l.partial {
 		if len(data) > 0 {
 			_ = l.line(key, data)
 		}
 	}
+	return l.flush()
 }
 
 // logOutput is standard output or standard error.
 type logOutput struct {
-	io.Writer
+	*bufio.Writer
 	colours bool // for the names of tasks
 }
 
@@ -109,7 +118,7 @@ type lineKey struct {
 
 func newLineJoiner(out, errOut io.Writer, colours bool) *lineJoiner {
 	return &lineJoiner{
-		out: logOutput{out, colours && terminal.Redraws(out)}, errOut: logOutput{errOut, colours && terminal.Redraws(errOut)},
+		out: logOutput{bufio.NewWriter(out), colours && terminal.Redraws(out)}, errOut: logOutput{bufio.NewWriter(errOut), colours && terminal.Redraws(errOut)},
 		colours: make(map[string]int), partial: make(map[lineKey][]byte),
 	}
 }
@@ -121,6 +130,9 @@ var taskColours = []int{36, 33, 32, 35, 34, 96, 93, 92, 95, 94}
 // other control characters escaped.
 func coloured(line string) string {
 	line = strings.TrimSuffix(line, "\r") // from a container with a terminal
+	if !strings.Contains(line, "\x1b") {
+		return plain.Visible(line)
+	}
 	var out strings.Builder
 	last, from := terminal.ResetColour, 0
 	for _, at := range plain.Colour.FindAllStringIndex(line, -1) {

@@ -3,6 +3,7 @@
 package logs
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -119,9 +120,13 @@ func Print[Req any](cmd *cobra.Command, c *cli.Daemon, l *Flags, call api.Stream
 	if lines.show = l.Show; l.Show != nil {
 		lines.plain = true
 	}
-	defer lines.flush()
 	open := func(ctx context.Context, options api.LogOptions, each func(*api.LogChunk) error) error {
-		return rpc.Follow(ctx, client, call, request(options), each)
+		return rpc.Follow(ctx, client, call, request(options), func(message *api.LogChunk) error {
+			err := each(message)
+			_ = lines.flush() // the next line or finish returns the error
+			return err
+		})
 	}
-	return retry.UnlessInterrupted(cmd.Context(), resume.Logs(cmd.Context(), l.options, retry.Announce(cmd.ErrOrStderr()), open, lines.write))
+	err = resume.Logs(cmd.Context(), l.options, retry.Announce(cmd.ErrOrStderr()), open, lines.write)
+	return retry.UnlessInterrupted(cmd.Context(), cmp.Or(err, lines.finish()))
 }

@@ -114,6 +114,7 @@ func TestLogFlags(t *testing.T) {
 			}
 			continue
 		}
+		tt.want.Batches = true
 		if diff := cmp.Diff(tt.want, asked.Options, cmp.Comparer(time.Time.Equal)); status != 0 || diff != "" {
 			t.Errorf("%s: status %d, %s (-want +got):\n%s", tt.flags, status, stderr, diff)
 		}

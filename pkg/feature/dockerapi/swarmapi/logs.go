@@ -16,6 +16,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/feature/dockerapi/dialect"
+	"github.com/orch-dev/orch/pkg/internal/logbatch"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
@@ -86,14 +87,21 @@ func (s *Server) logs(w http.ResponseWriter, r *http.Request, id string, spec *a
 	out := http.NewResponseController(w)
 	_ = out.Flush() // the next write returns the error
 	ctx := rpc.WithRead(r.Context(), api.ReadStale)
-	err = rpc.Follow(ctx, s.client, api.CallServiceLogs, &api.ServiceLogsRequest{Service: id, Options: options, Listed: true}, func(chunk *api.LogChunk) error {
+	write := func(chunk *api.LogChunk) error {
 		task := s.m.Replica.Snapshot().Tasks[chunk.TaskID]
 		if task == nil { // the docker command would stop at its line
 			return nil
 		}
 		chunk.At = cmp.Or(chunk.At, s.m.Now())
 		_, err := w.Write(format.line(task, chunk))
-		return cmp.Or(err, out.Flush())
+		return err
+	}
+	options.Batches = true
+	err = rpc.Follow(ctx, s.client, api.CallServiceLogs, &api.ServiceLogsRequest{Service: id, Options: options, Listed: true}, func(message *api.LogChunk) error {
+		if err := logbatch.Unpack(message, write); err != nil {
+			return err
+		}
+		return out.Flush()
 	})
 	if err != nil && ctx.Err() == nil {
 		_, _ = w.Write(format.frame(stdcopy.Systemerr, fmt.Appendf(nil, "Error grabbing logs: %v\n", err))) // the status is sent already
