@@ -85,7 +85,7 @@ func (f *Forecaster) risks(ctx context.Context, m *feature.Manager, req *api.Ris
 	case req.Stack != "":
 		report, err = f.glanceAtData(ctx, m, req.Stack)
 	default:
-		report, err = f.glance(ctx, m)
+		report, err = f.glance(ctx, m, 0)
 	}
 	if err != nil || req.Stack == "" {
 		return report, err
@@ -131,7 +131,7 @@ func (f *Forecaster) gauges(snap *api.Snapshot, _ time.Time) (gauges []feature.G
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), scrapeTimeout)
 	defer cancel()
-	_, _ = f.glance(ctx, m) // its only error is the timeout
+	_, _ = f.glance(ctx, m, scrapeAge) // its only error is the timeout
 	last := f.lastGlance.Load()
 	if last == nil {
 		return nil, nil
