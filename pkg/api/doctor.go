@@ -57,6 +57,8 @@ type NodeFacts struct {
 
 	Forwarding bool      `json:"forwarding"` // net.ipv4.ip_forward
 	Blocked    []Blocked `json:"blocked,omitempty"`
+	// Tracking has only recent failures. It is nil if the node cannot read it.
+	Tracking *Tracking `json:"tracking,omitempty"`
 	// FirewallError is why the firewall could not be tested.
 	FirewallError string `json:"firewallError,omitempty"`
 	EngineError   string `json:"engineError,omitempty"` // why the Docker Engine does not answer

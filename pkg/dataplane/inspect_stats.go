@@ -122,21 +122,28 @@ func (v *view) addFrontendStats(s *Stats, waited map[uint32]uint64) error {
 		if err != nil {
 			return err
 		}
-		handshakes, err := readCounter[bpf.OrchHandshakes](v.maps, bpf.OrchMapHandshakes, f.Id)
-		if err != nil {
-			return err
-		}
 		stats := FrontendStats{FrontendKey: apiKey(key), Service: v.services[key], Counter: Counter{sum.Packets, sum.Bytes}, Flows: sum.Flows, Waits: waited[f.Id]}
-		for _, h := range handshakes {
-			stats.Handshakes.Total += time.Duration(h.Micros) * time.Microsecond
-			for i, n := range h.Count {
-				stats.Handshakes.Counts[i] += uint64(n)
+		if stats.Protocol != api.UDP {
+			if stats.Handshakes, err = v.handshakes(f.Id); err != nil {
+				return err
 			}
 		}
 		s.Frontends = append(s.Frontends, stats)
 	}
 	slices.SortFunc(s.Frontends, func(a, b FrontendStats) int { return compareKeys(a.FrontendKey, b.FrontendKey) })
 	return nil
+}
+
+// handshakes sums up a frontend's handshakes over all CPUs.
+func (v *view) handshakes(frontend uint32) (sum Handshakes, _ error) {
+	cpus, err := readCounter[bpf.OrchHandshakes](v.maps, bpf.OrchMapHandshakes, frontend)
+	for _, h := range cpus {
+		sum.Total += time.Duration(h.Micros) * time.Microsecond
+		for i, n := range h.Count {
+			sum.Counts[i] += uint64(n)
+		}
+	}
+	return sum, err
 }
 
 func (v *view) addBackendStats(s *Stats, open map[backendRef]uint64) error {

@@ -134,6 +134,7 @@ var checks = []struct {
 	{"merging", merging, seeTransfer},
 	{"direct return", directReturn, seeNoAnswer},
 	{"forwarding", forwarding, seeNoAnswer},
+	{"outgoing", outgoing, seeOutbound},
 	{"names", names, seeNames},
 	{"pool", pool, seePool},
 	{"clock", clock, seeClocks},

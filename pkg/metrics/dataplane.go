@@ -48,23 +48,10 @@ func (s Sources) collectDataplane(ch chan<- prometheus.Metric) {
 	}
 	count := func(d *prometheus.Desc, v uint64, labels ...string) { ch <- counter(d, v, labels...) }
 	for _, f := range stats.Frontends {
-		labels := append([]string{f.Service}, frontendOf(f.FrontendKey)...)
-		count(frontendPackets, f.Packets, labels...)
-		count(frontendBytes, f.Bytes, labels...)
-		count(frontendFlows, f.Flows, labels...)
-		count(frontendWaits, f.Waits, labels...)
-		ch <- handshakeHistogram(f.Handshakes, labels)
+		collectFrontend(ch, f)
 	}
 	for _, b := range stats.Backends {
-		labels := append([]string{b.Service}, frontendOf(b.Frontend)...)
-		labels = append(labels, b.Addr.String(), strconv.Itoa(int(b.Port)))
-		count(backendPackets, b.Packets, labels...)
-		count(backendBytes, b.Bytes, labels...)
-		count(backendFlows, b.Flows, labels...)
-		count(backendResets, b.Resets, labels...)
-		if !stats.Uncounted {
-			ch <- gauge(backendOpen, float64(b.Open), labels...)
-		}
+		collectBackend(ch, b, !stats.Uncounted)
 	}
 	for _, r := range stats.Replies {
 		count(replyPackets, r.Packets, r.Service, r.Addr.String())
@@ -91,6 +78,37 @@ func (s Sources) collectDataplane(ch chan<- prometheus.Metric) {
 		}
 	}
 }
+
+func collectFrontend(ch chan<- prometheus.Metric, f dataplane.FrontendStats) {
+	values := append([]string{f.Service}, frontendOf(f.FrontendKey)...)
+	labels := labelsFor(frontendPackets, values)
+	ch <- labels.counter(frontendPackets, f.Packets)
+	ch <- labels.counter(frontendBytes, f.Bytes)
+	ch <- labels.counter(frontendFlows, f.Flows)
+	if takesTCP(f.FrontendKey) {
+		ch <- labels.counter(frontendWaits, f.Waits)
+	}
+	if f.Handshakes != (dataplane.Handshakes{}) { // 18 series, and most frontends never get a client on most nodes
+		ch <- handshakeHistogram(f.Handshakes, values)
+	}
+}
+
+func collectBackend(ch chan<- prometheus.Metric, b dataplane.BackendStats, knowsOpen bool) {
+	values := append([]string{b.Service}, frontendOf(b.Frontend)...)
+	labels := labelsFor(backendPackets, append(values, b.Addr.String(), strconv.Itoa(int(b.Port))))
+	ch <- labels.counter(backendPackets, b.Packets)
+	ch <- labels.counter(backendBytes, b.Bytes)
+	ch <- labels.counter(backendFlows, b.Flows)
+	if takesTCP(b.Frontend) {
+		ch <- labels.counter(backendResets, b.Resets)
+	}
+	if knowsOpen {
+		ch <- labels.gauge(backendOpen, float64(b.Open))
+	}
+}
+
+// takesTCP reports whether a frontend can have connections that wait or are reset.
+func takesTCP(k api.FrontendKey) bool { return k.Virtual() || k.Protocol == api.TCP }
 
 // handshakeHistogram converts counts to the cumulative buckets of Prometheus.
 func handshakeHistogram(h dataplane.Handshakes, labels []string) prometheus.Metric {

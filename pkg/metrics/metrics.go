@@ -1,12 +1,14 @@
 // Package metrics serves a node's metrics for Prometheus, and the list of all nodes to scrape.
 //
 //	dataplane.go  packets and connections
+//	tracking.go   the kernel's connection tracking
 //	names.go      the tasks' DNS queries
 //	node.go       this node: Raft, tasks, disks, its certificate
 //	cluster.go    the whole cluster, on managers: services, nodes, certificates, the features' gauges
 //	observed.go   what a manager without a leader reports
 //	labels.go     the names for a node's series, also after a restart without a leader
 //	outliers.go   ejections, and the paths to other nodes
+//	series.go     labels that several series share
 //	targets.go    service discovery
 //	clients.go    who gets an answer
 package metrics
@@ -29,7 +31,6 @@ import (
 	"github.com/orch-dev/orch/pkg/dns"
 	"github.com/orch-dev/orch/pkg/feature"
 	"github.com/orch-dev/orch/pkg/outlier"
-	"github.com/orch-dev/orch/pkg/plain"
 )
 
 // Sources provide the values for each scrape.
@@ -41,6 +42,8 @@ type Sources struct {
 	}
 	// Calls returns the calls that the node has seen.
 	Calls func() ([]api.NetCall, error)
+	// Tracking reads the kernel's connection tracking, and returns nil if there is none.
+	Tracking func() (*api.Tracking, error)
 	// Names returns the name server's counters, given the service of each task on the node. It may be nil.
 	Names func(serviceOf map[api.TaskID]string) (dns.Stats, error)
 	// View returns the cluster's state as the node knows it, nil before the first update.
@@ -91,6 +94,7 @@ func Serve(ctx context.Context, l net.Listener, src Sources) error {
 		collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		collector(src.collectDataplane),
+		collector(src.collectTracking),
 		collector(src.collectNames),
 		collector(src.collectNode),
 		collector(src.collectCluster),
@@ -123,11 +127,11 @@ func describe(name, help string, labels ...string) *prometheus.Desc {
 }
 
 func gauge(d *prometheus.Desc, v float64, labels ...string) prometheus.Metric {
-	return prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, plain.Labels(labels)...)
+	return labelsFor(d, labels).gauge(d, v)
 }
 
 func counter(d *prometheus.Desc, v uint64, labels ...string) prometheus.Metric {
-	return prometheus.MustNewConstMetric(d, prometheus.CounterValue, float64(v), plain.Labels(labels)...)
+	return labelsFor(d, labels).counter(d, v)
 }
 
 // flag is a gauge that is 1 or 0.

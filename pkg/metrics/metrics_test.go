@@ -81,6 +81,9 @@ func sources() Sources {
 		Certificate: func() (time.Time, time.Duration) { return time.Unix(5000, 0), time.Hour },
 		Manager:     func() Manager { return nil },
 		Suspects:    func() map[api.NodeID]bool { return nil },
+		Tracking: func() (*api.Tracking, error) {
+			return &api.Tracking{Entries: 7, Limit: 64, InsertFailed: 1, Drop: 2, EarlyDrop: 3}, nil
+		},
 		Outliers: func() outlier.Report {
 			ejected := outlier.Ejection{Service: "blog_web", Task: "u"}
 			return outlier.Report{
@@ -149,6 +152,11 @@ func TestScrape(t *testing.T) {
 		"orch_backend_packets_total" + backend + " 9",
 		"orch_backend_resets_total" + backend + " 1",
 		`orch_build_info{version="1.2.3"} 1`,
+		"orch_conntrack_entries{} 7",
+		`orch_conntrack_failures_total{kind="drop"} 2`,
+		`orch_conntrack_failures_total{kind="early_drop"} 3`,
+		`orch_conntrack_failures_total{kind="insert_failed"} 1`,
+		"orch_conntrack_limit{} 64",
 		`orch_disk_free_bytes{data="orch",path="/var/lib/orch"} 300`,
 		`orch_disk_size_bytes{data="orch",path="/var/lib/orch"} 1000`,
 		`orch_drops_total{reason="isolated"} 7`,
@@ -273,7 +281,7 @@ func TestOddLabels(t *testing.T) {
 	const want = "a\"} 1\ufffdb\\ <i>é\ufffd[2J\ufffd\ufffd\ufffd"
 	src := sources()
 	src.Disks = func() map[string]api.DiskUsage { return map[string]api.DiskUsage{"orch": {Path: odd}} }
-	src.Dataplane = counted{Frontends: []dataplane.FrontendStats{{Service: odd}}}
+	src.Dataplane = counted{Frontends: []dataplane.FrontendStats{{Service: odd, Handshakes: dataplane.Handshakes{Counts: [16]uint64{1}}}}}
 	src.More[0] = doormetrics.Collector(func() map[api.TaskID]api.DoorStats {
 		return map[api.TaskID]api.DoorStats{"d": {Services: []api.DoorServiceUse{{Service: odd, Class: "2xx"}}}}
 	})

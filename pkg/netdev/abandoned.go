@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -73,8 +72,8 @@ func reachesListener(server netip.Addr, c api.ConnectionID) (bool, error) {
 // translatedClients returns the clients whose TCP connections netfilter sends to another address or port.
 func translatedClients(server netip.Addr) (map[netip.AddrPort]bool, error) {
 	clients := make(map[netip.AddrPort]bool)
-	count, err := os.ReadFile("/proc/sys/net/netfilter/nf_conntrack_count")
-	if errors.Is(err, os.ErrNotExist) || strings.TrimSpace(string(count)) == "0" {
+	count, err := trackingSetting("count")
+	if errors.Is(err, os.ErrNotExist) || (err == nil && count == 0) {
 		return clients, nil
 	}
 	flows, err := netlink.ConntrackTableList(netlink.ConntrackTable, netlink.InetFamily(familyOf(server)))

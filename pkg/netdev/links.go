@@ -9,6 +9,7 @@
 //	repair.go       restore what other programs removed; watch.go says when to look
 //	connections.go  who uses a task's connections; pause.go, when nobody waits for a response
 //	routes.go       the node's own addresses and routes; contacts.go, the machines that it talks to; mtu.go, its MTU
+//	tracking.go     the fill and the failures of the connection tracking that masquerading needs
 //	release06.go    remove what release 0.6.0 has left on the node
 //
 // eBPF programs on the host's end of each pair forward the packets between tasks. The kernel

@@ -57,6 +57,7 @@ type member struct {
 	portKeeper *portKeeper
 	expiry     *expiry.Node
 	meter      *usage.Meter
+	tracking   *netdev.TrackingWatch
 	manager    atomic.Pointer[manager] // nil on a worker
 	ending     sync.Once
 
@@ -122,6 +123,7 @@ func (m *member) start(returning bool) error {
 		{"gossip", m.openGossip},
 		{"the agent", m.openAgent},
 		{"the meter", m.openMeter},
+		{"the watch of connection tracking", m.watchTracking},
 		{"the features", m.openFeatures},
 		{"the manager", m.openManager},
 		{"the API", m.serveAPI},

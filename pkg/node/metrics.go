@@ -12,6 +12,7 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/control/services"
 	"github.com/orch-dev/orch/pkg/metrics"
+	"github.com/orch-dev/orch/pkg/netdev"
 )
 
 func (m *member) serveMetrics() error {
@@ -27,7 +28,7 @@ func (m *member) serveMetrics() error {
 	src := metrics.Sources{
 		Node: m.self.Node, Version: m.Version, Dataplane: m.network, Calls: m.network.calls.Calls, View: m.agent.View, Disks: m.disks,
 		Names: m.network.names.Stats, Features: m.features, More: m.traffic.collectors, Outliers: m.outliers.Report,
-		LabelsFile: m.labelsFile(), Suspects: m.gossip.dead,
+		LabelsFile: m.labelsFile(), Suspects: m.gossip.dead, Tracking: netdev.Tracking,
 		Raft: func() (stats consensus.Stats, ok bool) {
 			if g := m.manager.Load(); g != nil {
 				return g.raft.Stats(), true
