@@ -66,7 +66,7 @@ generate: go ## regenerate the eBPF programs, their bindings and docs/commands.m
 	$(GO) generate ./bpf ./tests/bench/least ./cmd/orch
 
 # Directories of tests/bench. All together take 90 minutes, on an idle machine. The later ones run after a failure, too.
-BENCHMARKS ?= . door control orchestration footprint volumes mirrors resync absences overload growth outliers releases addresses hollow datapath rules planner
+BENCHMARKS ?= . door control orchestration footprint volumes mirrors resync absences overload growth outliers releases addresses hollow datapath rules planner observe
 bench: go engine ## run the benchmarks, and write their figures into the manual (root)
 	packaging/deps.sh bench
 	@failed=; for name in $(BENCHMARKS); do $(GO) run ./tests/bench/$$name -write . || failed="$$failed $$name"; done; \

@@ -6,6 +6,8 @@
 //	probe job      prints that the work is done, and exits
 //	probe job DIR  also writes a file with the task's name to DIR
 //	probe count N  prints the numbers up to N; without N it also serves
+//	probe talk N   prints N lines at once, and idles
+//	probe clock    keeps printing the time
 //	probe get U    calls the URL U once, and exits
 //	probe docker P prints the answer of /tmp/docker.sock for the path P
 //	probe flaky    serves, and refuses, hangs or fails when it is told to
@@ -61,6 +63,8 @@ func main() {
 		switch os.Args[1] {
 		case "check":
 			run = check
+		case "clock":
+			run = clock
 		case "count":
 			run = count
 		case "docker":
@@ -79,6 +83,8 @@ func main() {
 			run = echo
 		case "save":
 			run = save
+		case "talk":
+			run = talk
 		case "work":
 			run = work
 		}
