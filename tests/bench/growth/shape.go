@@ -25,7 +25,7 @@ func (s *shape) addFlags(flags *flag.FlagSet) {
 	flags.IntVar(&s.stacks, "stacks", 1, "stacks")
 	flags.IntVar(&s.services, "services", 20, "services of each stack")
 	flags.IntVar(&s.running, "running", 1, "how many of the services have a task")
-	flags.IntVar(&s.releases, "releases", 2, "releases of the first stack")
+	flags.IntVar(&s.releases, "releases", 2, "releases of the first stack; the rows of rollbacks need 2")
 	flags.IntVar(&s.secrets, "secrets", 3, "secrets of each service")
 	flags.IntVar(&s.configs, "configs", 2, "configs of each service")
 	flags.IntVar(&s.ports, "ports", 5, "published ports of each service")
