@@ -32,6 +32,9 @@ type users struct {
 // maxKnown limits users.known. One account may have several spellings of its header.
 const maxKnown = 10_000
 
+// lineEnds turns the line ends of other systems into LF. No name or hash has a CR.
+var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+
 func newUsers(lines []byte, log *slog.Logger) *users {
 	u := &users{
 		lines: lines, accounts: map[string]htpasswd.EncodedPasswd{}, known: map[[32]byte]struct{}{},
@@ -39,7 +42,7 @@ func newUsers(lines []byte, log *slog.Logger) *users {
 	}
 	_, _ = rand.Read(u.key[:]) // never fails
 	number := 0
-	for line := range strings.Lines(string(lines)) {
+	for line := range strings.Lines(lineEnds.Replace(string(lines))) {
 		number++
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
 			continue

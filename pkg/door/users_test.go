@@ -115,3 +115,11 @@ func TestPasswordIsCheckedOnce(t *testing.T) {
 		t.Errorf("%d checks", counted.checks)
 	}
 }
+
+func TestLineEndsOfUsers(t *testing.T) {
+	for _, end := range []string{"\n", "\r\n", "\r"} {
+		if u := newUsers([]byte(strings.ReplaceAll(htpasswdLines, "\n", end)), slog.New(slog.DiscardHandler)); len(u.accounts) != 3 {
+			t.Errorf("with %q: %d accounts, want 3", end, len(u.accounts))
+		}
+	}
+}
