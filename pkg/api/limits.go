@@ -77,9 +77,8 @@ const (
 // Limits lists the limits of stacks and their services, for the docs.
 func Limits() []Limit {
 	limits := []Limit{
-		{"stack", "services, if the cluster has room for their virtual IPs", MaxServices, "deploy several stacks"},
+		{"stack", "services, if the cluster has room for them", MaxServices, "deploy several stacks"},
 		{"name of a service, with its stack's", "characters", maxName, "choose a shorter name for the stack"},
-		{"service with a network_mode", "replicas; other services have the lower limits of a cluster", MaxReplicas, "deploy it a second time, under another name"},
 	}
 	for _, l := range specLimits {
 		limits = append(limits, Limit{"service", l.what, l.most, l.instead})

@@ -33,10 +33,13 @@ func (s *scan) cluster() string {
 // Identify returns the Stack and the Cluster that Load would return for a command line without a stack. It needs
 // neither the files of secrets nor the services' variables.
 func Identify(sources []Source, opts Options) (stack, cluster string, _ error) {
-	stack = usualName(sources, opts)
+	stack = usualName(nameOf(sources, opts.Env), opts)
 	files, err := scanFiles(stack, sources, opts)
 	if err != nil {
 		return "", "", err
+	}
+	if files.hasEnded() { // the cluster may be in the unread part
+		return "", "", files.refusal(files.problems)
 	}
 	cluster = files.cluster()
 	problems := slices.DeleteFunc(files.problems, func(p Problem) bool { return !slices.Contains([]string{"", "name", clusterKey}, p.Path) })

@@ -8,6 +8,7 @@ package compose
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"path/filepath"
 	"regexp"
@@ -118,7 +119,7 @@ var stackName = regexp.MustCompile(`^[a-z0-9][a-z0-9_-]{0,62}$`)
 func Load(ctx context.Context, stack string, sources []Source, opts Options) (*Project, error) {
 	given := nameOf(sources, opts.Env)
 	unused := stack != "" && given != "" && given != stack
-	usual := usualName(sources, opts)
+	usual := usualName(given, opts)
 	stack = cmp.Or(stack, usual)
 	files, err := scanFiles(stack, sources, opts)
 	if err != nil {
@@ -152,9 +153,9 @@ func Load(ctx context.Context, stack string, sources []Source, opts Options) (*P
 	return c.project, nil
 }
 
-// usualName returns the stack's name for a command line that gives none.
-func usualName(sources []Source, opts Options) string {
-	return cmp.Or(opts.Env["COMPOSE_PROJECT_NAME"], nameOf(sources, opts.Env), loader.NormalizeProjectName(filepath.Base(opts.WorkingDir)))
+// usualName returns the stack's name for a command line that gives none. given is the name in the files.
+func usualName(given string, opts Options) string {
+	return cmp.Or(opts.Env["COMPOSE_PROJECT_NAME"], given, loader.NormalizeProjectName(filepath.Base(opts.WorkingDir)))
 }
 
 // scanFiles scans the files of a stack. The result has their problems.
@@ -180,20 +181,40 @@ func scanFiles(stack string, sources []Source, opts Options) (*scan, error) {
 	for _, s := range sources {
 		files.file(s)
 	}
+	if len(files.jobs) > maxServices && !files.hasEnded() {
+		files.failAt("services", fmt.Sprintf("%d services are more than %d", len(files.jobs), maxServices), deployParts)
+	}
 	return files, nil
 }
 
-// nameOf returns the stack's name from the last file that has one.
+// nameOf returns the stack's name from the last file that has one. The scan reports the files' problems.
 func nameOf(sources []Source, env map[string]string) string {
 	name := ""
+	var total size
 	for _, src := range sources {
-		var top struct{ Name string }
-		if yaml.Unmarshal(src.Content, &top) != nil { // the scan reports this with its place
-			continue
+		if total.addFile(src.Content).verdict == refused {
+			break
 		}
-		if v, err := template.SubstituteWithOptions(top.Name, lookup(env), template.WithoutLogging); err == nil {
+		written := writtenName(src)
+		if total.addText(written, lookup(env)).verdict == refused {
+			break
+		}
+		if v, err := template.SubstituteWithOptions(written, lookup(env), template.WithoutLogging); err == nil {
 			name = cmp.Or(v, name)
 		}
 	}
 	return name
+}
+
+// writtenName returns the name in a file's first document, or "".
+func writtenName(src Source) string {
+	var doc yaml.Node
+	if yaml.Unmarshal(src.Content, &doc) != nil {
+		return ""
+	}
+	var top struct{ Name string }
+	if doc.Load(&top, yaml.WithUniqueKeys(false)) != nil { // that check takes quadratic time
+		return ""
+	}
+	return top.Name
 }

@@ -174,13 +174,14 @@ func (c *converter) securityOptions(at string, in []string) []string {
 		switch key {
 		case "no-new-privileges", "label", "apparmor":
 		case "seccomp":
-			if value == "unconfined" || value == "builtin" {
+			if value == "unconfined" || value == "builtin" || c.isTooLarge {
 				break
 			}
 			profile, err := input.ReadFile(c.path(cmp.Or(value, ".")), maxProfile) // an empty name is the directory
 			if err != nil {
 				c.failAt(at, cannotRead(value, c.dir, err), "")
 			}
+			c.countFile(at, profile)
 			value = string(profile)
 		default:
 			c.failAt(at, fmt.Sprintf("unknown security option %q", key), "use no-new-privileges, label, apparmor or seccomp")

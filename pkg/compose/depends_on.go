@@ -37,6 +37,9 @@ func (c *converter) dependsOn(at string, in types.DependsOnConfig) []api.Depende
 }
 
 func (c *converter) nearestService(name string) string {
+	if c.hasEnded() { // the search is too slow for so many problems
+		return ""
+	}
 	for _, other := range api.SortedKeys(c.model.Services) {
 		if editDistance(name, other) <= max(1, len(name)/3) {
 			return `did you mean "` + other + `"?`

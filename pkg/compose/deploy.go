@@ -34,8 +34,6 @@ func (c *converter) replicas(at string, in types.ServiceConfig, deploy *types.De
 		return mode, 1
 	case *given < 0:
 		c.failAt(where, fmt.Sprintf("%d is negative", *given), "")
-	case *given > api.MaxReplicas:
-		c.failAt(where, fmt.Sprintf("%d is more than %d", *given, api.MaxReplicas), "")
 	}
 	return mode, *given
 }
@@ -203,6 +201,7 @@ func nanoCPUs(cpus float32) int64 {
 
 // ports converts a service's ports. Those without a host_ip get defaultIP, which may be empty.
 func (c *converter) ports(at string, in []types.ServicePortConfig, defaultIP string) []api.Port {
+	seen := map[api.Port]bool{}
 	var ports []api.Port
 	for i, p := range in {
 		at := c.portPlace(at, i, len(in))
@@ -231,7 +230,8 @@ func (c *converter) ports(at string, in []types.ServicePortConfig, defaultIP str
 			}
 		}
 		c.portRules(at+".x-orch", p.Extensions["x-orch"], &port)
-		if !slices.Contains(ports, port) { // 0.0.0.0:80:80 and [::]:80:80 are the same
+		if !seen[port] { // 0.0.0.0:80:80 and [::]:80:80 are the same
+			seen[port] = true
 			ports = append(ports, port)
 		}
 	}

@@ -28,9 +28,13 @@ The managers keep every stack in memory, so its size is limited. Messages name t
 // limits lists what a compose file may have, and what one deploy may change.
 func limits() []api.Limit {
 	return slices.Concat([]api.Limit{
-		{Of: "compose file", Most: input.MaxText, Instead: splitFile},
-		{Of: "compose file", What: "values, each alias counted in full", Most: maxNodes, Instead: splitFile},
+		{Of: "compose file", Most: input.MaxText, Instead: "split the file, and name its parts under include"},
 		{Of: "compose file", What: "levels of nesting", Most: maxDepth, Instead: lessDeep},
+		{Of: "value", What: "variables", Most: maxVariables, Instead: fewerVariables},
+		{Of: "deploy", What: "values, with each alias, `extends`, `include` and range of ports counted in full", Most: maxValues, Instead: deployParts},
+		{Of: "deploy's text, with each alias and variable replaced, and with env files, secrets and configs", Most: maxText, Instead: mountText},
+		{Of: "deploy", What: "of the characters `" + marks + "` in compose files", Most: maxMarks, Instead: mountText},
+		{Of: "deploy", What: "services", Most: maxServices, Instead: deployParts},
 		{Of: "deploy", What: "distinct files that others name (`include`, `extends`)", Most: maxFiles, Instead: joinFiles},
 		{Of: "deploy, all changes together", Most: consensus.MaxEntry, Instead: "deploy the stack in parts, each from a file with some of its services"},
 	}, api.Limits())

@@ -77,14 +77,14 @@ type remark struct {
 }
 
 // readVariables adds the variables of a file to vars; find returns variables from other
-// sources. The file may contain
+// sources. The file counts towards total. It may contain
 // passwords, so messages name the line and never quote it.
-func readVariables(file, format string, vars map[string]string, find dotenv.LookupFn) (remarks []remark, err error) {
-	return readStatements(file, format, vars, find, func(string) {})
+func readVariables(file string, vars map[string]string, find dotenv.LookupFn, total *size) (remarks []remark, err error) {
+	return readStatements(file, "", vars, find, total, func(string) {})
 }
 
 // readStatements is readVariables that shows each statement to see.
-func readStatements(file, format string, vars map[string]string, find dotenv.LookupFn, see func(statement string)) (remarks []remark, err error) {
+func readStatements(file, format string, vars map[string]string, find dotenv.LookupFn, total *size, see func(statement string)) (remarks []remark, err error) {
 	content, err := input.ReadFile(file, input.MaxText)
 	if err != nil {
 		return nil, err
@@ -96,8 +96,11 @@ func readStatements(file, format string, vars map[string]string, find dotenv.Loo
 	// compose-go keeps a CR in a quoted value, and misreads a name without a value at the very end.
 	line, rest := 1, strings.ReplaceAll(input.Text(content), "\r\n", "\n")+"\n"
 	for rest != "" {
-		size := next(rest)
-		statement := strings.TrimPrefix(rest[:size], "\ufeff") // as where two files were joined
+		length := next(rest)
+		statement := strings.TrimPrefix(rest[:length], "\ufeff") // as where two files were joined
+		if err := asError(total.addStatement(statement, format, orIn(find, vars))); err != nil {
+			return nil, fmt.Errorf("line %d: %w", line, err)
+		}
 		if why := unreadable(statement, format); why != "" {
 			return nil, fmt.Errorf("line %d: %s", line, why)
 		}
@@ -116,9 +119,20 @@ func readStatements(file, format string, vars map[string]string, find dotenv.Loo
 			remarks = append(remarks, remark{message: at + f.message, hint: f.hint})
 		}
 		line += strings.Count(statement, "\n")
-		rest = rest[size:]
+		rest = rest[length:]
 	}
 	return remarks, nil
+}
+
+// orIn returns a function that looks a variable up with find, and then in vars.
+func orIn(find dotenv.LookupFn, vars map[string]string) template.Mapping {
+	return func(name string) (string, bool) {
+		if v, ok := find(name); ok {
+			return v, true
+		}
+		v, ok := vars[name]
+		return v, ok
+	}
 }
 
 // statementProblem describes a syntax error without quoting the statement.
@@ -163,17 +177,10 @@ func (s *scan) envFiles(at, name string, service *types.ServiceConfig, env types
 		}
 		return "", false
 	}
-	findInFiles := func(name string) (string, bool) {
-		if v, ok := find(name); ok {
-			return v, true
-		}
-		v, ok := vars[name]
-		return v, ok
-	}
 	for i, file := range service.EnvFiles {
 		at := fmt.Sprintf("%s.env_file[%d]", at, i)
-		remarks, err := readStatements(file.Path, file.Format, vars, find, func(statement string) {
-			s.traceEnvStatement(name, statement, file.Format, findInFiles)
+		remarks, err := readStatements(file.Path, file.Format, vars, find, &s.size, func(statement string) {
+			s.traceEnvStatement(name, statement, file.Format, orIn(find, vars))
 		})
 		if errors.Is(err, fs.ErrNotExist) && !bool(file.Required) {
 			s.traceMissingFile(name, file.Path)
@@ -202,7 +209,7 @@ func (s *scan) labelFiles(at string, service *types.ServiceConfig) {
 	labels := types.Labels{}
 	for i, file := range service.LabelFiles {
 		at := fmt.Sprintf("%s.label_file[%d]", at, i)
-		remarks, err := readVariables(file, "", labels, func(string) (string, bool) { return "", false })
+		remarks, err := readVariables(file, labels, func(string) (string, bool) { return "", false }, &s.size)
 		if err != nil {
 			s.failAt(at, cannotRead(file, s.dir, err), "")
 		}

@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"path/filepath"
 
 	"go.yaml.in/yaml/v4"
@@ -9,11 +10,10 @@ import (
 // extends scans the service that the service at path extends, and records its keys at path. compose-go merges the
 // services, and reports a loop or a missing service.
 func (s *scan) extends(value *yaml.Node, path string) {
-	service := field(value, "service")
-	if service == nil {
-		service = anchored(value) // the short form
+	if !s.inBase() && !s.countBases(value, path) {
+		return
 	}
-	name := s.interpolated(service)
+	name := s.nameOfBase(value)
 	file := s.fileOfBase(field(value, "file"), path)
 	if file == nil {
 		s.extended[name] = true
@@ -32,6 +32,50 @@ func (s *scan) extends(value *yaml.Node, path string) {
 	})
 }
 
+// nameOfBase returns the service that a value of extends names.
+func (s *scan) nameOfBase(value *yaml.Node) string {
+	if service := field(value, "service"); service != nil {
+		return s.interpolated(service)
+	}
+	return s.interpolated(anchored(value)) // the short form
+}
+
+// countBases counts the service that a value of extends names, and those that it extends in turn. It reports whether
+// they fit. compose-go copies them all for each service, and reads the whole of each file once.
+func (s *scan) countBases(value *yaml.Node, path string) bool {
+	outer := s.current
+	defer func() { s.current = outer }()
+	seen := map[*yaml.Node]bool{}
+	for value != nil {
+		name := s.nameOfBase(value)
+		if from := field(value, "file"); from != nil {
+			file := s.fileOfBase(from, path)
+			if file == nil {
+				break
+			}
+			s.current = file
+			if !file.isRepeat && !s.countAll(file.roots) {
+				break
+			}
+		}
+		base := s.current.serviceNamed(name)
+		if base == nil || seen[base] || !s.count(base) {
+			break
+		}
+		seen[base] = true
+		value = field(base, "extends")
+	}
+	return !s.isTooLarge
+}
+
+// serviceNamed returns a service or job of the file, or nil.
+func (f *source) serviceNamed(name string) (service *yaml.Node) {
+	for _, root := range f.roots {
+		service = cmp.Or(field(field(root, "services"), name), field(field(root, "jobs"), name), service)
+	}
+	return service
+}
+
 // fileOfBase returns the file with the extended service. from is the value of extends.file, or nil. The result is nil
 // after a problem, and if the service is scanned anyway.
 func (s *scan) fileOfBase(from *yaml.Node, path string) *source {
@@ -46,7 +90,7 @@ func (s *scan) fileOfBase(from *yaml.Node, path string) *source {
 		return nil
 	}
 	same := *s.current
-	same.by, same.isRepeat = s.current, true
+	same.by = s.current
 	return &same
 }
 

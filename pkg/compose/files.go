@@ -199,6 +199,8 @@ const useVolume = "mount a volume for larger files"
 func (c *converter) content(at string, class api.FileClass, f types.FileObjectConfig) []byte {
 	var data []byte
 	switch {
+	case c.isTooLarge:
+		return nil
 	case f.Environment != "":
 		value, ok := c.env[f.Environment]
 		if !ok {
@@ -218,6 +220,7 @@ func (c *converter) content(at string, class api.FileClass, f types.FileObjectCo
 			c.failAt(at+".file", cannotRead(f.File, c.dir, err), hint)
 			return nil
 		}
+		c.countFile(at+".file", data)
 	default: // compose-go ensures that there is a source
 		data = []byte(f.Content)
 	}

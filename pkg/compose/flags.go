@@ -249,7 +249,7 @@ func ParseWords(text string) ([]string, error) {
 // KEY=VALUE. find returns the value of a name that stands alone.
 func ReadEnvFile(file string, find func(name string) (string, bool)) ([]string, error) {
 	vars := types.Mapping{}
-	if _, err := readVariables(file, rawFormat, vars, find); err != nil {
+	if _, err := readStatements(file, rawFormat, vars, find, &size{}, func(string) {}); err != nil {
 		return nil, err
 	}
 	return environment(vars.ToMappingWithEquals()), nil

@@ -54,6 +54,7 @@ func (s *scan) include(root *yaml.Node) {
 			}
 		}
 		for k, n := range names {
+			s.size.values += valuesOfInclude
 			file := s.follow(n, at, s.interpolated(n))
 			if file == nil || s.includesItself(n, at, file) {
 				continue
@@ -95,11 +96,13 @@ func (s *scan) includedEnv(item *yaml.Node, at, dir string) map[string]string {
 	if given == nil {
 		files = dotEnv(dir)
 	}
-	env, warnings, err := Environment(s.env, files)
+	env, warnings, err := fileVariables(s.env, files, &s.size)
 	if err != nil {
 		s.fail(item, at, err.Error(), "")
+		s.isTooLarge = s.size.isExceeded()
 		return s.env
 	}
+	maps.Copy(env, s.env)
 	for _, what := range warnings {
 		s.warn(item, at, what.Message, what.Hint)
 	}
@@ -117,7 +120,7 @@ func (s *scan) follow(n *yaml.Node, at, name string) *source {
 		s.fail(n, at, name+" is not a local file", "download it and give its path")
 		return nil
 	}
-	if s.nodes > maxNodes { // reported already
+	if s.hasEnded() {
 		return nil
 	}
 	if file.roots, file.isRepeat = s.parsed[file.path]; file.isRepeat {
@@ -137,7 +140,7 @@ func (s *scan) follow(n *yaml.Node, at, name string) *source {
 		return nil
 	}
 	s.current = file
-	s.documents(content, func(root *yaml.Node) { file.roots = append(file.roots, root) })
+	file.roots = s.documents(content)
 	s.current = file.by
 	s.parsed[file.path] = file.roots
 	return file
@@ -151,49 +154,44 @@ func isStream(path string) bool {
 }
 
 // within scans the documents of a file with choose, then returns to the file that referred
-// to it. A repeated file counts towards the size of that file, as an alias does.
+// to it.
 func (s *scan) within(file *source, env map[string]string, choose func(root *yaml.Node)) {
-	outer, outerEnv, nodes := s.current, s.env, s.nodes
+	outer, outerEnv := s.current, s.env
 	s.current, s.env = file, env
-	if !file.isRepeat {
-		s.nodes = 0
-	}
 	for _, root := range file.roots {
 		choose(root)
-	}
-	if !file.isRepeat && s.nodes <= maxNodes { // too many end the scan
-		s.nodes = nodes
 	}
 	s.current, s.env = outer, outerEnv
 }
 
-// documents calls choose with the top level of each document.
-func (s *scan) documents(content []byte, choose func(root *yaml.Node)) {
+// documents parses the current file, and returns the top level of each document up to the first problem.
+func (s *scan) documents(content []byte) (roots []*yaml.Node) {
+	if !s.fits(s.size.addFile(content), &yaml.Node{}, "") {
+		return nil
+	}
 	decoder := yaml.NewDecoder(bytes.NewReader(content))
-	for empty := true; ; empty = false {
+	for {
 		var doc yaml.Node
 		err := decoder.Decode(&doc)
 		if errors.Is(err, io.EOF) {
-			if empty {
+			if len(roots) == 0 {
 				s.problems = append(s.problems, Problem{File: s.current.name, Message: "the file is empty"})
 			}
-			return
+			return roots
 		}
 		if err != nil {
 			s.problems = append(s.problems, yamlProblem(Source{Name: s.current.name, Content: content}, err))
-			return
+			return roots
 		}
 		root := doc.Content[0]
 		if root.Kind != yaml.MappingNode {
 			s.fail(root, "", "a compose file must be a mapping with keys such as services and networks", "")
-			return
+			return roots
 		}
-		nesting := depths{visited: map[*yaml.Node]int{}, active: map[*yaml.Node]bool{}}
-		if deep := nesting.beyond(root, 1); deep != nil {
-			s.fail(deep, "", fmt.Sprintf("the file is nested more than %d levels deep", maxDepth), lessDeep)
-			return
+		if len(roots) > 0 {
+			s.size.values += valuesOfInclude // compose-go merges it like a file
 		}
-		choose(root)
+		roots = append(roots, root)
 	}
 }
 
@@ -254,17 +252,17 @@ func isFile(name string) bool {
 // Environment adds the variables of files with NAME=VALUE lines to env, whose own values
 // take precedence. The warnings name lines that refer to an unset variable, or may be misread.
 func Environment(env map[string]string, files []string) (completed map[string]string, warnings []Problem, err error) {
-	if completed, warnings, err = fileVariables(env, files); err == nil {
+	if completed, warnings, err = fileVariables(env, files, &size{}); err == nil {
 		maps.Copy(completed, env)
 	}
 	return completed, warnings, err
 }
 
 // fileVariables returns the variables that files set, also those that env overrides.
-func fileVariables(env map[string]string, files []string) (vars map[string]string, warnings []Problem, err error) {
+func fileVariables(env map[string]string, files []string, total *size) (vars map[string]string, warnings []Problem, err error) {
 	vars = map[string]string{}
 	for _, file := range files {
-		more, err := readVariables(file, "", vars, dotenv.LookupFn(lookup(env)))
+		more, err := readVariables(file, vars, dotenv.LookupFn(lookup(env)), total)
 		if err != nil {
 			return nil, nil, errors.New(cannotRead(file, "", err))
 		}
@@ -287,7 +285,7 @@ func ProjectEnvironment(env map[string]string, dir string, files []string) (comp
 
 // ProjectVariables returns only the variables of the files that ProjectEnvironment reads, also those that env overrides.
 func ProjectVariables(env map[string]string, dir string, files []string) (vars map[string]string, warnings []Problem, err error) {
-	return fileVariables(env, orDotEnv(files, dir))
+	return fileVariables(env, orDotEnv(files, dir), &size{})
 }
 
 func orDotEnv(files []string, dir string) []string {

@@ -20,8 +20,8 @@ func TestLimits(t *testing.T) {
 			"compose.yaml:2:3: services.web: service blog_web: 2049 environment variables: at most 2048 are possible; put them into a file and mount it as a config"},
 		{"services:\n  web: {image: i, command: [" + strings.Repeat("x", 300_000) + "]}\n",
 			"compose.yaml:2:3: services.web: service blog_web is 3"},
-		{"services:\n" + many(10_001, "  s%d: {image: i}\n"),
-			"compose.yaml:2:3: services: 10001 services are more than 10000; deploy several stacks"},
+		{"services:\n" + many(5001, "  s%d: {image: i}\n"),
+			"compose.yaml:1:1: services: 5001 services are more than 5000; deploy the stack in parts"},
 	} {
 		_, err := load(t, nil, tt.file)
 		if err == nil || !strings.HasPrefix(err.Error(), tt.want) {

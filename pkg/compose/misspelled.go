@@ -47,6 +47,9 @@ func suggest(word string, names []string) string {
 func Nearest(word string, names []string) string {
 	best, distance := "", 1+max(1, len(word)/3)
 	for _, name := range names {
+		if len(word) >= len(name)+distance { // saves the time for a long word
+			continue
+		}
 		if d := editDistance(strings.ToLower(word), name); d < distance {
 			best, distance = name, d
 		}

@@ -65,6 +65,9 @@ func loadModel(ctx context.Context, stack string, sources []Source, opts Options
 		files.envFiles("services."+name, stack+"_"+name, &service, model.Environment)
 		files.labelFiles("services."+name, &service)
 		model.Services[name] = service
+		if files.size.isExceeded() {
+			return nil, files.refusal(files.problems)
+		}
 	}
 	return model, nil
 }

@@ -17,11 +17,6 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// maxNodes limits the size of a file after alias expansion, which can grow exponentially.
-const maxNodes = 100_000
-
-const splitFile = "split the file, and name its parts under include"
-
 // place is the position of a key and its value.
 type place struct {
 	file      string
@@ -38,8 +33,8 @@ type scan struct {
 	current     *source
 	parsed      map[string][]*yaml.Node // the documents of the files that other files refer to, by path
 	extended    map[string]bool         // services that a service of the same file extends
-	nodes       int
-	active      []*yaml.Node // anchors being followed
+	size        size
+	isTooLarge  bool // a problem says so
 	places      map[string]place
 	read        map[string]reading
 	unset       map[string][]string // variables that were empty, by list or list item
@@ -57,18 +52,19 @@ type scan struct {
 
 // file scans all documents of a compose file.
 func (s *scan) file(src Source) {
-	s.current, s.nodes = &source{name: src.Name, dir: s.dir}, 0
+	s.current = &source{name: src.Name, dir: s.dir}
 	if src.Name != "-" {
 		if path, err := filepath.Abs(src.Name); err == nil {
 			s.current.path = path
 		}
 	}
-	var roots []*yaml.Node
-	s.documents(src.Content, func(root *yaml.Node) {
+	s.current.roots = s.documents(src.Content)
+	for _, root := range s.current.roots {
 		s.root(root)
-		roots = append(roots, root)
-	})
-	s.configs = append(s.configs, decoded(src, roots))
+	}
+	if !s.hasEnded() {
+		s.configs = append(s.configs, decoded(src, s.current.roots))
+	}
 }
 
 // decoded returns the content of a file for compose-go, which would need quadratic time to follow
@@ -116,6 +112,9 @@ func withoutRepeats(list []any) []any {
 
 // root scans a document and the files that it includes.
 func (s *scan) root(n *yaml.Node) {
+	if !s.count(n) {
+		return
+	}
 	if isStackConfig(n) {
 		s.fail(n, "", "this is the output of `orch stack config`, not a compose file",
 			"name the compose files themselves with -c: orch merges them, and replaces their variables")
@@ -175,22 +174,12 @@ func (s *scan) problemAt(path, message, hint string) Problem {
 
 // value scans the value at path. pattern is the path in the form of the table.
 func (s *scan) value(n *yaml.Node, path, pattern string) {
-	s.nodes++
-	if s.nodes > maxNodes {
-		if s.nodes == maxNodes+1 {
-			s.fail(n, path, fmt.Sprintf("the file has more than %d values after expansion of its aliases", maxNodes), splitFile)
-		}
+	if s.hasEnded() {
 		return
 	}
 	switch n.Kind {
 	case yaml.AliasNode:
-		if slices.Contains(s.active, n.Alias) {
-			s.fail(n, path, "the alias *"+n.Value+" contains itself", "")
-			return
-		}
-		s.active = append(s.active, n.Alias)
 		s.value(n.Alias, path, pattern)
-		s.active = s.active[:len(s.active)-1]
 	case yaml.MappingNode:
 		if pattern == routesKey {
 			pattern += ".[]"
@@ -214,7 +203,7 @@ func (s *scan) value(n *yaml.Node, path, pattern string) {
 		if n.ShortTag() != "!!null" {
 			s.verbatim(n, path, pattern)
 			s.pasted(n, path, pattern)
-			if value, unset, ok := s.interpolate(n, path, pattern); ok {
+			if value, unset, ok := s.interpolate(n, path, pattern); ok && s.countPorts(n, value, path, pattern) {
 				s.note(path, pattern, reading{value, unset})
 				s.noteVariables(path, pattern, n.Value, value)
 				s.check(n, value, path, pattern)
@@ -226,10 +215,6 @@ func (s *scan) value(n *yaml.Node, path, pattern string) {
 // mapping scans the keys of n. Merged mappings (<<) come first, because the mapping's own
 // keys override them.
 func (s *scan) mapping(n *yaml.Node, path, pattern string) {
-	if count := len(n.Content) / 2; pattern == "services" && count > api.MaxServices {
-		s.fail(n, path, fmt.Sprintf("%d services are more than %d", count, api.MaxServices), "deploy several stacks")
-		return
-	}
 	lines := map[string]int{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := n.Content[i]
@@ -245,6 +230,8 @@ func (s *scan) mapping(n *yaml.Node, path, pattern string) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key, value := n.Content[i], n.Content[i+1]
 		switch {
+		case s.hasEnded():
+			return
 		case key.ShortTag() == "!!merge":
 			continue
 		case key.Kind != yaml.ScalarNode || key.ShortTag() != "!!str":

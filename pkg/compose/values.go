@@ -47,6 +47,8 @@ var checks = map[string]func(value string) finding{
 	"services.*.volumes.[].source":                      checkTemplate,
 	"services.*.volumes.[].type":                        checkMountType,
 	"services.*.deploy.endpoint_mode":                   checkEndpointMode,
+	"services.*.deploy.replicas":                        checkReplicas,
+	"services.*.scale":                                  checkReplicas,
 	"services.*.deploy.mode":                            checkMode,
 	"services.*.deploy.placement.constraints.[]":        checkConstraint,
 	"services.*.deploy.placement.preferences.[].spread": checkPreference,
@@ -145,6 +147,14 @@ func (s *scan) verbatim(n *yaml.Node, at, pattern string) {
 	if fmt.Sprint(value) != n.Value {
 		s.warn(n, at, "YAML reads "+yamlTypes[n.ShortTag()]+" here and changes the value", "put it in quotes to keep it as written")
 	}
+}
+
+// checkReplicas reads the number itself, because compose-go lets a large one overflow.
+func checkReplicas(value string) finding {
+	if n, _ := strconv.ParseInt(value, 0, 64); n > api.MaxReplicas { // the largest number, if it is out of range
+		return refuse(fmt.Sprintf("%s is more than %d", value, api.MaxReplicas), "")
+	}
+	return finding{}
 }
 
 func checkImage(value string) finding {
