@@ -89,7 +89,7 @@ func task(id int, service api.ServiceID, node api.NodeID) api.Change {
 	}}
 }
 
-func TestExceeded(t *testing.T) {
+func TestExceededTable(t *testing.T) {
 	labelled := node(0)
 	labelled.Node.Labels = map[string]string{"edge": "yes"}
 	drained := node(0)
@@ -141,7 +141,7 @@ func TestExceeded(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			got := ""
-			if e := Exceeded(c.before, c.changes); e != nil {
+			if e := exceededTable(c.before, c.changes); e != nil {
 				got = fmt.Sprintf("%d %s: %s", e.Needed, e.What, e.Service)
 			}
 			if got != c.want {
@@ -276,7 +276,7 @@ func TestManualHasTheLimits(t *testing.T) {
 			got = append(got, cells[0]+" "+strings.ReplaceAll(cells[1], ",", ""))
 		}
 	}
-	for _, l := range limits {
+	for _, l := range append(limits[:], taskLimit) {
 		want = append(want, fmt.Sprintf("| %s %d", l.What, l.Most))
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

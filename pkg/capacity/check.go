@@ -1,4 +1,4 @@
-// Package capacity says whether a state fits into the nodes' data planes. It is a planner.
+// Package capacity says whether a state fits into the nodes' data planes and the managers' memory. It is a planner.
 //
 // It counts from the specs, and for the worst case: each slot has its task, each update is under way, and a task runs on
 // any node that its constraints allow. So the leader's own steps need no check, and a state that fits today still
@@ -40,7 +40,7 @@ const (
 	otherRuleEntries = 1 << 21
 )
 
-// Limit is the room in a table, with its words for users.
+// Limit is the room for something, with its words for users.
 type Limit struct {
 	What    string // in the plural
 	Most    int
@@ -67,7 +67,11 @@ type Excess struct {
 }
 
 func (e *Excess) String() string {
-	text := fmt.Sprintf("the cluster would need room for %d %s, but a node has room for %d", e.Needed, e.What, e.Most)
+	holder := "a node"
+	if e.Limit == taskLimit {
+		holder = "a manager"
+	}
+	text := fmt.Sprintf("the cluster would need room for %d %s, but %s has room for %d", e.Needed, e.What, holder, e.Most)
 	if e.Service != "" {
 		text += ", and service " + e.Service + " adds most"
 	}
@@ -86,19 +90,27 @@ func Check(snap *api.Snapshot, changes []api.Change) error {
 // is none. So a state that an older version has overfilled can shrink, and change in all other ways.
 // A restore or a recovery always passes: the cluster accepts no other change before it.
 func Exceeded(snap *api.Snapshot, changes []api.Change) *Excess {
-	withLists := slices.ContainsFunc(changes, func(c api.Change) bool { return mayGrowLists(snap, c) })
-	if !withLists && !slices.ContainsFunc(changes, func(c api.Change) bool { return mayGrow(snap, c) }) {
+	excess := exceededTable(snap, changes)
+	if excess == nil {
+		excess = exceededTasks(snap, changes)
+	}
+	if excess == nil || snap.With(changes).Version().Epoch != snap.Version().Epoch {
 		return nil
 	}
-	next := snap.With(changes)
-	if next.Version().Epoch != snap.Version().Epoch {
+	return excess
+}
+
+// exceededTable is Exceeded for the data planes.
+func exceededTable(snap *api.Snapshot, changes []api.Change) *Excess {
+	withLists := slices.ContainsFunc(changes, func(c api.Change) bool { return mayGrowLists(snap, c) })
+	if !withLists && !slices.ContainsFunc(changes, func(c api.Change) bool { return mayGrow(snap, c) }) {
 		return nil
 	}
 	demandOf := count
 	if withLists {
 		demandOf = countWithLists
 	}
-	after := demandOf(next)
+	after := demandOf(snap.With(changes))
 	var before *demand
 	for t, limit := range limits {
 		if after.total[t] <= limit.Most {

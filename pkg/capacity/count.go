@@ -80,23 +80,28 @@ func (c *counter) addRemoved() {
 }
 
 // slots returns the number of a service's slots that can have a task with an address at one time.
-func (c *counter) slots(svc *api.Service) (slots int) {
+func (c *counter) slots(svc *api.Service) int {
 	switch spec := &svc.Spec; {
 	case spec.Task.NetworkMode != "":
 		return 0
 	case spec.Job != nil:
 		return 1
 	case spec.Mode.Global():
-		for _, n := range c.snap.Nodes {
-			if mayRunOn(svc, n) {
-				slots++
-			}
-		}
-		return slots
+		return nodesFor(c.snap, svc)
 	case spec.Mode.Job() && spec.MaxConcurrent > 0:
 		return min(spec.Replicas, spec.MaxConcurrent)
 	}
 	return svc.Spec.Replicas
+}
+
+// nodesFor returns the number of nodes that may get tasks of a service.
+func nodesFor(snap *api.Snapshot, svc *api.Service) (nodes int) {
+	for _, n := range snap.Nodes {
+		if mayRunOn(svc, n) {
+			nodes++
+		}
+	}
+	return nodes
 }
 
 // mayRunOn reports whether a node may get tasks of a service, once the node is ready and active.

@@ -102,7 +102,7 @@ func (c *cluster) consequences(edit change.Edit) api.Consequences {
 
 func BenchmarkReplicas(b *testing.B) {
 	for _, name := range api.SortedKeys(replicaCases) {
-		for _, replicas := range []int{1000, 4000, 20_000} {
+		for _, replicas := range []int{1000, 4000, 10_000} {
 			b.Run(fmt.Sprint(name, "/", replicas), func(b *testing.B) {
 				c := newCluster(b, 3, 1)
 				edit := replicaCases[name].prepare(c, replicas)

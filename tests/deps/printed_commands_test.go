@@ -31,10 +31,10 @@ var confined = []string{
 
 // parts lists, by file, the values that are made of numbers, or of words that have their quotes already.
 var parts = map[string][]string{
-	"cmd/orch/internal/setup/firewall.go":       {"peer", "ports", "p.protocol", "rule", `strings.Join(rich, " \\\n")`},
-	"pkg/doctor/firewall.go":                    {`strings.Join(list, ", ")`},
-	"pkg/feature/backups/advice.go":             {"c.fromFlag(one)", "command", "restore"},
-	"pkg/feature/backups/advice_lost.go":        {"w.command", "flags"},
+	"cmd/orch/internal/setup/firewall.go":      {"peer", "ports", "p.protocol", "rule", `strings.Join(rich, " \\\n")`},
+	"pkg/doctor/firewall.go":                   {`strings.Join(list, ", ")`},
+	"pkg/feature/backups/advice.go":            {"c.fromFlag(one)", "command", "restore"},
+	"pkg/feature/backups/advice_lost.go":       {"w.command", "flags"},
 	"pkg/feature/backups/no_files_refusals.go": {"c.fromFlag(one)"},
 }
 

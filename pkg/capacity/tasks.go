@@ -1,0 +1,82 @@
+package capacity
+
+import (
+	"encoding/json"
+	"reflect"
+
+	"github.com/orch-dev/orch/pkg/api"
+)
+
+// Each manager keeps all tasks in memory, and each task has a copy of its service's settings. These numbers keep a leader within 1 GB.
+const (
+	// MaxTasks limits the tasks that the cluster's services ask for.
+	MaxTasks = 10_000
+	// TaskBytes is the size of a task's settings, as JSON, from which the task counts once more.
+	TaskBytes = 2 << 10
+)
+
+var taskLimit = Limit{
+	What: "tasks", Most: MaxTasks,
+	Instead: "use fewer replicas. A task counts once more for each 2 KiB of its settings, so mount long variables or commands as a config",
+}
+
+// exceededTasks is Exceeded for the managers' memory. Only changes of services count: an overfull cluster must accept
+// a node that replaces a lost one.
+func exceededTasks(snap *api.Snapshot, changes []api.Change) *Excess {
+	added, most := 0, 0
+	excess := &Excess{Limit: taskLimit}
+	areRollbacks := true
+	for _, c := range changes {
+		if c.Service == nil {
+			continue
+		}
+		old := snap.Services[c.Service.ID]
+		more := -tasksOf(snap, old)
+		if !c.Delete {
+			more += tasksOf(snap, c.Service)
+		}
+		added += more
+		if more > most {
+			most, excess.Service = more, c.Service.Spec.Name
+		}
+		if more > 0 && !isRollback(old, c.Service) {
+			areRollbacks = false
+		}
+	}
+	if added <= 0 {
+		return nil
+	}
+	before := 0
+	for _, svc := range snap.Services {
+		before += tasksOf(snap, svc)
+	}
+	if before > MaxTasks && areRollbacks { // a failed update must have a way back, also in an overfull cluster
+		return nil
+	}
+	if excess.Needed = before + added; excess.Needed <= MaxTasks {
+		return nil
+	}
+	return excess
+}
+
+// isRollback reports whether a service returns to its previous tasks, and to no more of them. old may be nil.
+func isRollback(old, next *api.Service) bool {
+	if old == nil || old.Previous == nil {
+		return false
+	}
+	return next.Spec.Replicas <= old.Previous.Replicas && reflect.DeepEqual(&next.Spec.Task, &old.Previous.Task)
+}
+
+// tasksOf returns what a service counts towards MaxTasks; 0 for nil. A job's completed tasks stay, so all of them count.
+func tasksOf(snap *api.Snapshot, svc *api.Service) int {
+	if svc == nil {
+		return 0
+	}
+	slots := svc.Spec.Replicas
+	if svc.Spec.Mode.Global() {
+		slots = nodesFor(snap, svc)
+	}
+	settings, _ := json.Marshal(&svc.Spec.Task) // the validation has encoded it
+	size := len(settings) + len(svc.Spec.Networks)*api.IDLength
+	return slots * (1 + size/TaskBytes)
+}
