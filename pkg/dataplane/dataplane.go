@@ -159,6 +159,9 @@ func Open(cfg Config) (*Dataplane, error) {
 	if d.pins, err = pins.Open(cfg.PinDir, d.spec); err != nil {
 		return nil, err
 	}
+	for _, program := range d.spec.Programs {
+		program.Instructions = nil // the kernel has them now, and they take over a megabyte of the heap
+	}
 	d.maps, d.links = d.pins.Maps, d.pins.Links
 	d.services = loadNames(cfg.NamesFile)
 	d.calls.calls, d.calls.resolved = d.maps[bpf.OrchMapCalls], d.maps[bpf.OrchMapResolved]
