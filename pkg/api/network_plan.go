@@ -139,6 +139,7 @@ type Zone struct {
 	Hosts map[uint32]map[string][]*Named
 	// Pointers has the host names of each task's address, by network. The preferred name comes first.
 	Pointers map[uint32]map[netip.Addr][]string
+	Reverse  Reverse06 `json:",omitempty"`
 	// Routes has the private host names and wildcards of HTTP routes: see IsPrivateHost. Their address is
 	// Door, the node's own. Names and Hosts take precedence.
 	Routes map[string]bool

@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"net/netip"
 	"slices"
 )
 
@@ -25,6 +26,10 @@ type Status06 struct {
 	// Unrouted: the service has no host name.
 	Unrouted bool `json:"unrouted,omitempty"`
 }
+
+// Reverse06 is Zone.Pointers for all networks together, as a daemon of 0.6.0 has written it. After an upgrade, the name
+// server has that zone until the new daemon has reached a manager.
+type Reverse06 map[netip.Addr][]string
 
 // CannotAccept06 ends the refusal of a lapse if Consent.From06 is set.
 const CannotAccept06 = "A command line of " + OldestRelease + " cannot do that: upgrade it to " + ThisRelease + " first"

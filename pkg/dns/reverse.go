@@ -48,7 +48,7 @@ func turn(name, separator string) string {
 // with the address.
 func nameOf(z *api.Zone, c *api.NameClient, self, addr netip.Addr) string {
 	for _, network := range c.Networks {
-		for _, name := range z.Pointers[network][addr] {
+		for _, name := range slices.Concat(z.Pointers[network][addr], z.Reverse[addr]) {
 			if found, _ := lookup(z, c, self, name); slices.Contains(found, addr) { // not another's name
 				return name
 			}

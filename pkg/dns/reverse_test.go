@@ -1,6 +1,7 @@
 package dns_test
 
 import (
+	"encoding/json"
 	"testing"
 
 	mdns "github.com/miekg/dns"
@@ -48,5 +49,19 @@ func TestReverse(t *testing.T) {
 	}
 	if reply := query(t, "udp", at, webTask, "1.0.128.10.in-addr.arpa.", mdns.TypeA); reply.Rcode != mdns.RcodeSuccess || len(reply.Answer) > 0 {
 		t.Errorf("a reverse name with an address: %v", reply)
+	}
+}
+
+// After an upgrade, the name server reads the files of 0.6.0 until its daemon has reached a manager.
+func TestReverseInAZoneOf06(t *testing.T) {
+	zone := blogZone()
+	zone.Pointers = nil
+	if err := json.Unmarshal([]byte(`{"Reverse": {"10.128.0.11": ["web-1"]}}`), &zone); err != nil {
+		t.Fatal(err)
+	}
+	_, at := start(t, zone, upstream(t, func(mdns.ResponseWriter, *mdns.Msg) {}))
+	reply := query(t, "udp", at, webTask, "11.0.128.10.in-addr.arpa.", mdns.TypePTR)
+	if len(reply.Answer) != 1 || reply.Answer[0].(*mdns.PTR).Ptr != "web-1." {
+		t.Errorf("got %v, want web-1.", reply.Answer)
 	}
 }
