@@ -2,7 +2,6 @@ package capacity
 
 import (
 	"encoding/json"
-	"reflect"
 
 	"github.com/orch-dev/orch/pkg/api"
 )
@@ -25,7 +24,7 @@ var taskLimit = Limit{
 func exceededTasks(snap *api.Snapshot, changes []api.Change) *Excess {
 	added, most := 0, 0
 	excess := &Excess{Limit: taskLimit}
-	areRollbacks := true
+	areRollbacks, areUpdating := true, true
 	for _, c := range changes {
 		if c.Service == nil {
 			continue
@@ -39,8 +38,9 @@ func exceededTasks(snap *api.Snapshot, changes []api.Change) *Excess {
 		if more > most {
 			most, excess.Service = more, c.Service.Spec.Name
 		}
-		if more > 0 && !isRollback(old, c.Service) {
-			areRollbacks = false
+		if more > 0 {
+			areRollbacks = areRollbacks && isRollback(old, c.Service)
+			areUpdating = areUpdating && isUpdating(old)
 		}
 	}
 	if added <= 0 {
@@ -50,7 +50,8 @@ func exceededTasks(snap *api.Snapshot, changes []api.Change) *Excess {
 	for _, svc := range snap.Services {
 		before += tasksOf(snap, svc)
 	}
-	if before > MaxTasks && areRollbacks { // a failed update must have a way back, also in an overfull cluster
+	// A failed update must have a way back, also if the cluster is overfull, or was before that update.
+	if areRollbacks && (areUpdating || before > MaxTasks) {
 		return nil
 	}
 	if excess.Needed = before + added; excess.Needed <= MaxTasks {
@@ -59,12 +60,19 @@ func exceededTasks(snap *api.Snapshot, changes []api.Change) *Excess {
 	return excess
 }
 
-// isRollback reports whether a service returns to its previous tasks, and to no more of them. old may be nil.
+// isRollback reports whether a service asks for no more and no larger tasks than its previous spec. The specs may
+// differ, because a rollback keeps the guards. old may be nil.
 func isRollback(old, next *api.Service) bool {
 	if old == nil || old.Previous == nil {
 		return false
 	}
-	return next.Spec.Replicas <= old.Previous.Replicas && reflect.DeepEqual(&next.Spec.Task, &old.Previous.Task)
+	sameSlots := next.Spec.Mode == old.Previous.Mode && next.Spec.Replicas <= old.Previous.Replicas
+	return sameSlots && weightOf(&next.Spec) <= weightOf(old.Previous)
+}
+
+// isUpdating reports whether a service's update runs or is paused. svc may be nil.
+func isUpdating(svc *api.Service) bool {
+	return svc != nil && (svc.Update.Running() || svc.Update.Paused())
 }
 
 // tasksOf returns what a service counts towards MaxTasks; 0 for nil. A job's completed tasks stay, so all of them count.
@@ -76,7 +84,12 @@ func tasksOf(snap *api.Snapshot, svc *api.Service) int {
 	if svc.Spec.Mode.Global() {
 		slots = nodesFor(snap, svc)
 	}
-	settings, _ := json.Marshal(&svc.Spec.Task) // the validation has encoded it
-	size := len(settings) + len(svc.Spec.Networks)*api.IDLength
-	return slots * (1 + size/TaskBytes)
+	return slots * weightOf(&svc.Spec)
+}
+
+// weightOf returns how often each task of a spec counts.
+func weightOf(spec *api.ServiceSpec) int {
+	settings, _ := json.Marshal(&spec.Task) // the validation has encoded it
+	size := len(settings) + len(spec.Networks)*api.IDLength
+	return 1 + size/TaskBytes
 }

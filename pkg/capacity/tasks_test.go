@@ -4,12 +4,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
 )
 
 func variable(bytes int) edit {
-	return func(s *api.ServiceSpec) { s.Task.Env = []string{strings.Repeat("x", bytes)} }
+	return func(s *api.ServiceSpec) { s.Task.Env = []string{"X=" + strings.Repeat("x", bytes-2)} }
 }
 
 func TestTasks(t *testing.T) {
@@ -57,6 +58,31 @@ func TestTasks(t *testing.T) {
 			}
 			if got != c.want {
 				t.Errorf("got %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+// A cluster of an older version can be above the limit. Its failed updates still roll back.
+func TestAFailedUpdateReturnsAboveTheLimitOfTasks(t *testing.T) {
+	onHost := func(s *api.ServiceSpec) { s.Task.NetworkMode, s.EndpointMode = api.NetworkHost, api.EndpointNone }
+	guarded := func(s *api.ServiceSpec) {
+		s.Ports = []api.Port{{Published: 80, Target: 80, Protocol: api.TCP, Allow: "10.0.0.0/8"}}
+	}
+	for name, c := range map[string]struct{ old, failed api.Change }{
+		"the update would have made the cluster fit": {
+			service("x", replicas(6000), variable(TaskBytes)), service("x", replicas(6000)),
+		},
+		"the rollback keeps a guard": {
+			service("x", replicas(11_000), variable(TaskBytes), onHost), service("x", replicas(11_000), guarded),
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			updating := c.old.Service.WithSpec(c.failed.Service.Spec, time.Time{})
+			snap := state(1, api.Change{Service: updating})
+			back := updating.RolledBack(snap, "", time.Time{})
+			if e := Exceeded(snap, list(api.Change{Service: back})); e != nil {
+				t.Error(e)
 			}
 		})
 	}
