@@ -89,7 +89,7 @@ func (p *Plan) divide() (rehearsed map[api.ServiceID]bool, bystanders []member) 
 			add(id)
 		}
 	}
-	if id := doorKeeper(p.after, rehearsed, bystanders); id != "" {
+	if id := witnessOfRoutes(p.after, rehearsed, bystanders); id != "" {
 		add(id)
 	}
 	for known := -1; known != len(rehearsed); {

@@ -160,9 +160,9 @@ func servesPath(spec *api.TaskSpec) bool {
 	return isServer && hasPath(*data.Mount)
 }
 
-// doorKeeper returns a bystander with routes, so that the front door stays in the rehearsal as it does in the cluster.
-// It returns "" if there is none, or if a rehearsed service keeps the front door.
-func doorKeeper(after *api.Snapshot, rehearsed map[api.ServiceID]bool, bystanders []member) (first api.ServiceID) {
+// witnessOfRoutes returns a bystander with routes, because one of the cluster's own services exists only while there is
+// a route. It returns "" if there is none, or if a rehearsed service keeps its routes.
+func witnessOfRoutes(after *api.Snapshot, rehearsed map[api.ServiceID]bool, bystanders []member) (first api.ServiceID) {
 	for id := range rehearsed {
 		if keepsRoutes(after.Services[id]) {
 			return ""
@@ -181,5 +181,5 @@ func keepsRoutes(svc *api.Service) bool {
 	if svc == nil || svc.Spec.Task.Attended != nil {
 		return false
 	}
-	return hasRoutes(svc) && (svc.Previous == nil || len(svc.Previous.HTTP) > 0)
+	return hasRoutes(svc) && (svc.Previous == nil || hasRoutes(&api.Service{Spec: *svc.Previous}))
 }

@@ -200,7 +200,7 @@ func hostOf(p api.Port) netip.Addr { return cmp.Or(p.OnlyAt(), netip.IPv4Unspeci
 // numbers are the numbers of networks.
 type numbers struct {
 	of     map[string]uint32 // by name
-	routed []uint32          // those of the front door, ascending: see planRouted
+	routed []uint32          // those with routes, ascending: see planRouted
 }
 
 func networkNumbers(view *api.Snapshot) numbers {

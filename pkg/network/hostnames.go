@@ -26,14 +26,6 @@ func (h hostnames) addTasks(view *api.Snapshot, svc *api.Service, live []*api.Ta
 	}
 }
 
-// hostnameNetworks returns the networks on which a task has its default names.
-func hostnameNetworks(view *api.Snapshot, t *api.Task, networks numbers) []uint32 {
-	if view.Services[t.ServiceID].IsDoor() {
-		return []uint32{api.DoorNetwork}
-	}
-	return networksOf(view, t, networks)
-}
-
 // addTask gives a task some names on these networks. The first name also answers reverse lookups.
 func (h hostnames) addTask(names []string, stack string, t *api.Task, networks []uint32) {
 	if len(names) == 0 {

@@ -39,7 +39,7 @@ func emptyZone(view *api.Snapshot) api.Zone {
 func (p *Planner) planZone(c changes) {
 	if c.specs {
 		setRoutes(&p.result.Zone, p.in.View, p.in.Node)
-		p.doorAsks = hasForwardAuth(p.in.View)
+		p.forwardAuth = hasForwardAuth(p.in.View)
 	}
 	p.planClients()
 	outdated := map[uint32]bool{}
@@ -77,13 +77,12 @@ func (p *Planner) planClients() {
 	}
 }
 
-// askingNetworks returns the networks of the zone's Clients. The front door is on the networks of all routes, but calls
-// tasks by address. So its networks count only if it may have to look up a server of forward_auth.
+// askingNetworks returns the networks of the zone's Clients that may ask.
 func (p *Planner) askingNetworks() map[uint32]bool {
 	view, z := p.in.View, &p.result.Zone
 	asking := map[uint32]bool{}
 	for id, addr := range z.Tasks {
-		if p.doorAsks || !view.Services[view.Tasks[id].ServiceID].IsDoor() {
+		if p.mayAsk(view.Tasks[id]) {
 			for _, number := range z.Clients[addr].Networks {
 				asking[number] = true
 			}
@@ -161,13 +160,10 @@ func among(list []uint32, set map[uint32]bool) []uint32 {
 
 func nameClient(view *api.Snapshot, t *api.Task, networks numbers) api.NameClient {
 	c := api.NameClient{
-		Networks: networksOf(view, t, networks),
+		Networks: visibleNetworks(view, t, networks),
 		Stack:    t.Stack,
 		Inside:   !outside(view, t.Networks),
 		Search:   t.Spec.Options().DNSSearch,
-	}
-	if slices.ContainsFunc(c.Networks, networks.isRouted) {
-		c.Networks = slices.Concat(c.Networks, []uint32{api.DoorNetwork})
 	}
 	if t.Spec.Attended != nil {
 		c.Stack = t.Spec.Attended.Stack

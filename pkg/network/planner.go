@@ -34,13 +34,13 @@ type Planner struct {
 
 // shares is the last result, with what each service has contributed to it.
 type shares struct {
-	result    Result
-	networks  numbers
-	routed    map[api.ServiceID][]uint32 // see routedNetworks
-	named     map[api.ServiceID][]uint32 // see namedNetworks
-	doorAsks  bool                       // see askingNetworks
-	endpoints merged[endpoint]
-	frontends merged[frontend]
+	result      Result
+	networks    numbers
+	routed      map[api.ServiceID][]uint32 // see routedNetworks
+	named       map[api.ServiceID][]uint32 // see namedNetworks
+	forwardAuth bool                       // see mayAsk
+	endpoints   merged[endpoint]
+	frontends   merged[frontend]
 }
 
 // Plan returns the result for a state. If changed is false, it differs from the last one only in its Generation.

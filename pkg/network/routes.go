@@ -66,6 +66,29 @@ func setNetworks(lists map[api.ServiceID][]uint32, id api.ServiceID, list []uint
 	}
 }
 
+// hostnameNetworks returns the networks on which a task has its default names.
+func hostnameNetworks(view *api.Snapshot, t *api.Task, networks numbers) []uint32 {
+	if view.Services[t.ServiceID].IsDoor() {
+		return []uint32{api.DoorNetwork}
+	}
+	return networksOf(view, t, networks)
+}
+
+// visibleNetworks returns the networks whose names a task sees. On the network of a route, those include the front door's.
+func visibleNetworks(view *api.Snapshot, t *api.Task, networks numbers) []uint32 {
+	own := networksOf(view, t, networks)
+	if slices.ContainsFunc(own, networks.isRouted) {
+		return slices.Concat(own, []uint32{api.DoorNetwork})
+	}
+	return own
+}
+
+// mayAsk reports whether a task may look names up. The front door is on the networks of all routes, but calls tasks by
+// address. So it asks only for a server of forward_auth.
+func (p *Planner) mayAsk(t *api.Task) bool {
+	return p.forwardAuth || !p.in.View.Services[t.ServiceID].IsDoor()
+}
+
 // hasForwardAuth reports whether any route asks a server whether to admit a request.
 func hasForwardAuth(view *api.Snapshot) bool {
 	for _, svc := range view.Services {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/door/routing"
-	"github.com/orch-dev/orch/pkg/network"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/pkg/wait"
 )
@@ -44,7 +43,6 @@ type Feed struct {
 	wake    chan struct{} // tells Run that hasDoor is set
 
 	// Used by Follow alone.
-	tasks   network.TaskIndex
 	planner routing.Planner
 	failed  failure
 }
@@ -68,8 +66,7 @@ func (f *Feed) Follow(ctx context.Context, view *api.Snapshot, suspects map[api.
 func (f *Feed) Callers(view *api.Snapshot, t *api.Task) []netip.Addr { return routing.Callers(view, t) }
 
 func (f *Feed) apply(ctx context.Context, view *api.Snapshot, suspects map[api.NodeID]bool) error {
-	f.tasks.Update(view)
-	serving, starting := routing.Doors(f.tasks.OnNode(f.node))
+	serving, starting := f.planner.Doors(view, f.node)
 	hasDoor := len(serving)+len(starting) > 0
 	f.hasDoor.Store(hasDoor)
 	if !hasDoor {

@@ -203,9 +203,10 @@ func backends(view *api.Snapshot, svc *api.Service, tasks []*api.Task, node api.
 	return list
 }
 
-// Doors returns the front doors among a node's tasks, by ID: those that serve, and those that start.
-func Doors(tasks []*api.Task) (serving, starting []api.TaskID) {
-	for _, t := range tasks {
+// Doors returns the front doors of a node, by ID: those that serve, and those that start.
+func (p *Planner) Doors(view *api.Snapshot, node api.NodeID) (serving, starting []api.TaskID) {
+	p.tasks.Update(view)
+	for _, t := range p.tasks.OnNode(node) {
 		if !t.Spec.Door || t.HasEnded() || t.Desired == api.DesiredRemove {
 			continue
 		}
