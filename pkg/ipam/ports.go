@@ -158,11 +158,12 @@ func (p *planner) assignPorts() {
 	wanted := make([][]api.Port, len(services))
 	for i, s := range services {
 		wanted[i] = keepAutomatic(s)
+		given := givenPorts(s)
 		for k, port := range wanted[i] {
 			// A service keeps its ports, even if others are older. But earlier versions of orch
 			// allocated one host port to several services.
 			switch asked := s.Spec.Ports[k]; {
-			case !hasPort(s, port):
+			case !given.has(port):
 			case asked.Published == 0 && !claims.isFree(port):
 				wanted[i][k] = asked
 			default:
@@ -178,10 +179,18 @@ func (p *planner) assignPorts() {
 	}
 }
 
-// hasPort reports whether a service has been given a port, with any rules for clients.
-func hasPort(s *api.Service, port api.Port) bool {
-	return slices.ContainsFunc(s.Ports, func(had api.Port) bool { return had == port.WithRulesOf(had) })
+// portSet has ports without their rules for clients.
+type portSet map[api.Port]bool
+
+func givenPorts(s *api.Service) portSet {
+	given := make(portSet, len(s.Ports))
+	for _, port := range s.Ports {
+		given[port.WithRulesOf(api.Port{})] = true
+	}
+	return given
 }
+
+func (s portSet) has(port api.Port) bool { return s[port.WithRulesOf(api.Port{})] }
 
 // keepAutomatic returns Spec.Ports with the automatic ports that the service already has.
 func keepAutomatic(s *api.Service) []api.Port {
@@ -208,9 +217,10 @@ func keepAutomatic(s *api.Service) []api.Port {
 // records a problem.
 func (p *planner) completePorts(s *api.Service, wanted []api.Port, claims claims) []api.Port {
 	var ports []api.Port
+	given, listed := givenPorts(s), map[api.Port]bool{}
 	for i, port := range wanted {
-		if hasPort(s, port) && !slices.Contains(ports, port) {
-			ports = append(ports, port)
+		if given.has(port) && !listed[port] {
+			ports, listed[port] = append(ports, port), true
 			continue
 		}
 		if port.Published == 0 && !claims.allocate(&port) {
@@ -222,7 +232,7 @@ func (p *planner) completePorts(s *api.Service, wanted []api.Port, claims claims
 			continue
 		}
 		claims.add(port, s, i)
-		ports = append(ports, port)
+		ports, listed[port] = append(ports, port), true
 	}
 	return ports
 }
