@@ -3,8 +3,8 @@ package outliers
 import (
 	"fmt"
 	"net/netip"
-	"strings"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
