@@ -30,14 +30,14 @@ func (n *Node) shorten() error {
 		return err
 	}
 	n.logBytes.Store(size)
-	if size < 2*n.cfg.keepBytes {
+	r := n.raft.Load() // nil if Raft stores entries before its start has returned
+	if size < 2*n.cfg.keepBytes || r == nil {
 		return nil
 	}
 	keep, _, err := n.disk.tail(n.cfg.keepBytes)
 	if err != nil {
 		return err
 	}
-	r := n.raft.Load()
 	usual := r.ReloadableConfig()
 	short := usual
 	short.TrailingLogs = min(usual.TrailingLogs, keep)
