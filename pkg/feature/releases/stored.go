@@ -150,7 +150,7 @@ func setFlag(labels map[string]string, name string, isSet bool) {
 func (s stored) read(c *content) (api.Release, error) { return readAs(s, c) }
 
 // readAs is read for the whole content or a part of it.
-func readAs[C content | brief](s stored, c *C) (r api.Release, _ error) {
+func readAs[C content | brief | encodedServices](s stored, c *C) (r api.Release, _ error) {
 	zip, err := gzip.NewReader(bytes.NewReader(s.Data))
 	if err == nil {
 		values := json.NewDecoder(zip)

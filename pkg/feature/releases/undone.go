@@ -1,6 +1,7 @@
 package releases
 
 import (
+	"encoding/json"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,13 +31,28 @@ func (h history) undoneBy(p *change.Plan, r *api.Release) (numbers []int) {
 	if len(left) == 0 || h.undone()[r.RollbackTo] {
 		return nil
 	}
+	judged := make(map[string]bool) // most specs are the same in all releases, and are decoded once
+	isLeft := func(text json.RawMessage) bool {
+		is, isJudged := judged[string(text)]
+		if !isJudged {
+			var spec api.ServiceSpec
+			is = json.Unmarshal(text, &spec) == nil && left.has(spec)
+			judged[string(text)] = is
+		}
+		return is
+	}
 	for _, s := range h {
-		var c content
-		if _, err := s.read(&c); err == nil && s.number() != r.RollbackTo && slices.ContainsFunc(c.Services, left.has) {
+		var c encodedServices
+		if _, err := readAs(s, &c); err == nil && s.number() != r.RollbackTo && slices.ContainsFunc(c.Services, isLeft) {
 			numbers = append(numbers, s.number())
 		}
 	}
 	return numbers
+}
+
+// encodedServices is the content with only the JSON of its services.
+type encodedServices struct {
+	Services []json.RawMessage `json:"services"`
 }
 
 // versions has what a rollback has left of services, by their names.
