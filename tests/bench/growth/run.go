@@ -18,6 +18,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	pkgdocker "github.com/orch-dev/orch/pkg/docker"
+	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // patience limits one step.
@@ -36,7 +37,10 @@ func (s *site) run(ctx context.Context, st step) (r result, err error) {
 	defer cancel()
 	switch st.to {
 	case toOrch:
-		r, err = s.command(ctx, st)
+		wait.Poll(ctx, time.Second, func() bool {
+			r, err = s.command(ctx, st)
+			return r.refusal == nil || !st.isPatient
+		})
 	case toLab:
 		err = s.restart(ctx)
 	default:
