@@ -44,5 +44,7 @@ func (n *Node) shorten() error {
 	if err := r.ReloadConfig(short); err != nil {
 		return err
 	}
-	return errors.Join(n.Compact(), r.ReloadConfig(usual))
+	compactErr := n.Compact()
+	restoreErr := r.ReloadConfig(usual) // also after a failed snapshot
+	return errors.Join(compactErr, restoreErr)
 }

@@ -75,7 +75,7 @@ func isUpdating(svc *api.Service) bool {
 	return svc != nil && (svc.Update.Running() || svc.Update.Paused())
 }
 
-// tasksOf returns what a service counts towards MaxTasks; 0 for nil. A job's completed tasks stay, so all of them count.
+// tasksOf returns how many tasks a service counts as for MaxTasks; 0 for nil. All replicas of a job count, also completed ones.
 func tasksOf(snap *api.Snapshot, svc *api.Service) int {
 	if svc == nil {
 		return 0

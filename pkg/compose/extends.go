@@ -40,8 +40,9 @@ func (s *scan) nameOfBase(value *yaml.Node) string {
 	return s.interpolated(anchored(value)) // the short form
 }
 
-// countBases counts the service that a value of extends names, and those that it extends in turn. It reports whether
-// they fit. compose-go copies them all for each service, and reads the whole of each file once.
+// countBases adds the size of an extended service to the deploy's size, and that of each service further up the chain.
+// It returns false if the deploy then exceeds a limit. compose-go copies all these services for each one that extends
+// them, and reads the whole of each file once.
 func (s *scan) countBases(value *yaml.Node, path string) bool {
 	outer := s.current
 	defer func() { s.current = outer }()

@@ -118,7 +118,9 @@ func sameTunnels(a, b api.TunnelPlan) bool {
 }
 
 func sameEndpoint(a, b *api.PlanEndpoint) bool {
-	return a.Addr == b.Addr && a.Node == b.Node && a.IfIndex == b.IfIndex && a.Outside == b.Outside && a.Encrypted == b.Encrypted && slices.Equal(a.Networks, b.Networks)
+	samePlace := a.Addr == b.Addr && a.Node == b.Node && a.IfIndex == b.IfIndex
+	sameAccess := a.Outside == b.Outside && a.Encrypted == b.Encrypted && slices.Equal(a.Networks, b.Networks)
+	return samePlace && sameAccess
 }
 
 func sameButBackends(a, b *api.Frontend) bool {
@@ -129,7 +131,7 @@ func sameButBackends(a, b *api.Frontend) bool {
 	return sameIdentity && sameDelivery && sameClients && sameLimits
 }
 
-// applyChanges applies a plan, of which only some entries are computed, compared and written.
+// applyChanges writes to the kernel only the entries in which a plan differs from the last one. c names these entries.
 func (d *Dataplane) applyChanges(plan *api.NetworkPlan, c changes) error {
 	s := d.have
 	before := s.part(d.last, c)

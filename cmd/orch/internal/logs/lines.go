@@ -91,7 +91,11 @@ func (l *lineJoiner) line(key lineKey, text []byte) error {
 }
 
 // flush prints the buffered lines. After an error, each later write and flush of that output returns it too.
-func (l *lineJoiner) flush() error { return errors.Join(l.out.Flush(), l.errOut.Flush()) }
+func (l *lineJoiner) flush() error {
+	outErr := l.out.Flush()
+	errOutErr := l.errOut.Flush() // also after a failure of the other output
+	return errors.Join(outErr, errOutErr)
+}
 
 // finish prints the rest, also last lines without a line break.
 func (l *lineJoiner) finish() error {
