@@ -18,6 +18,9 @@ const LabelAtomic = "atomic"
 // LabelReturnsFrom has Release.ReturnsFrom on the file of a release.
 const LabelReturnsFrom = "returns-from"
 
+// LabelRollback marks the file of a release that has Release.RollbackTo. Releases of 0.6.0 lack it.
+const LabelRollback = "rollback"
+
 // Returns has, by stack, the index of the leader's last return from a failed atomic release.
 func (s *Snapshot) Returns() map[string]Index {
 	returns := make(map[string]Index)

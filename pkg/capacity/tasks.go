@@ -2,6 +2,7 @@ package capacity
 
 import (
 	"encoding/json"
+	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
 )
@@ -24,7 +25,7 @@ var taskLimit = Limit{
 func exceededTasks(snap *api.Snapshot, changes []api.Change) *Excess {
 	added, most := 0, 0
 	excess := &Excess{Limit: taskLimit}
-	areRollbacks, areUpdating := true, true
+	var grown []api.Change
 	for _, c := range changes {
 		if c.Service == nil {
 			continue
@@ -39,25 +40,47 @@ func exceededTasks(snap *api.Snapshot, changes []api.Change) *Excess {
 			most, excess.Service = more, c.Service.Spec.Name
 		}
 		if more > 0 {
-			areRollbacks = areRollbacks && isRollback(old, c.Service)
-			areUpdating = areUpdating && isUpdating(old)
+			grown = append(grown, c)
 		}
 	}
-	if added <= 0 {
+	if added <= 0 || undoesFailure(snap, changes, grown) {
 		return nil
 	}
 	before := 0
 	for _, svc := range snap.Services {
 		before += tasksOf(snap, svc)
 	}
-	// A failed update must have a way back, also if the cluster is overfull, or was before that update.
-	if areRollbacks && (areUpdating || before > MaxTasks) {
+	if before > MaxTasks && goesBack(snap, changes, grown) {
 		return nil
 	}
 	if excess.Needed = before + added; excess.Needed <= MaxTasks {
 		return nil
 	}
 	return excess
+}
+
+// goesBack reports whether changes roll back a stack, or each of the services that grow by them.
+func goesBack(snap *api.Snapshot, changes, grown []api.Change) bool {
+	goesOn := func(c api.Change) bool { return !isRollback(snap.Services[c.Service.ID], c.Service) }
+	return addsRelease(changes, api.LabelRollback) || !slices.ContainsFunc(grown, goesOn)
+}
+
+// undoesFailure reports whether changes return from a failed atomic release, or from unfinished updates. These must
+// have a way back, also if the cluster was overfull only before them.
+func undoesFailure(snap *api.Snapshot, changes, grown []api.Change) bool {
+	if addsRelease(changes, api.LabelReturnsFrom) {
+		return true
+	}
+	isFinished := func(c api.Change) bool { return !isUpdating(snap.Services[c.Service.ID]) }
+	return goesBack(snap, changes, grown) && !slices.ContainsFunc(grown, isFinished)
+}
+
+// addsRelease reports whether changes add a release with a label.
+func addsRelease(changes []api.Change, label string) bool {
+	return slices.ContainsFunc(changes, func(c api.Change) bool {
+		isNewRelease := c.File != nil && c.File.Class == api.ClassRelease && c.Expected() == 0
+		return isNewRelease && c.File.Labels[label] != ""
+	})
 }
 
 // isRollback reports whether a service asks for no more and no larger tasks than its previous spec. The specs may

@@ -74,9 +74,8 @@ func (e *encoder) store(snap *api.Snapshot, r *api.Release, changed map[string]b
 	}
 	name := r.Stack + "/" + strconv.Itoa(r.Number)
 	labels := map[string]string{labelStack: r.Stack, labelNumber: strconv.Itoa(r.Number), labelFiles: strings.Join(own, " ")}
-	if r.Atomic {
-		labels[api.LabelAtomic] = "true"
-	}
+	setFlag(labels, api.LabelAtomic, r.Atomic)
+	setFlag(labels, api.LabelRollback, r.RollbackTo != 0)
 	if r.ReturnsFrom != 0 {
 		labels[api.LabelReturnsFrom] = strconv.Itoa(r.ReturnsFrom)
 	}
