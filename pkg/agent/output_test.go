@@ -2,6 +2,7 @@ package agent
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"testing"
@@ -17,7 +18,7 @@ type talkative int
 
 func (lines talkative) Logs(_ context.Context, _ api.TaskID, _ api.LogOptions, stdout, _ io.Writer) error {
 	for n := range lines {
-		if _, err := fmt.Fprintf(stdout, "2027-01-01T00:00:00.000000000Z %0109d\n", n); err != nil {
+		if _, err := fmt.Fprintf(stdout, "2020-01-01T00:00:00.000000000Z %0109d\n", n); err != nil {
 			return err
 		}
 	}
@@ -29,29 +30,22 @@ func TestMessagesOfALog(t *testing.T) {
 	const lines = 10_000
 	mux := rpc.NewMux()
 	ServeOutput(mux, talkative(lines), logfilter.Filter{}, nil)
-	for options, want := range map[api.LogOptions]int{{Batches: true}: 17, {}: lines} {
+	for options, most := range map[api.LogOptions]int{{Batches: true}: lines / 20, {}: lines} {
 		messages, chunks := 0, 0
 		err := rpc.Follow(t.Context(), rpc.NewHandlerClient(mux), api.CallTaskLogs, &api.TaskLogsRequest{Options: options}, func(message *api.LogChunk) error {
-			messages++
+			if messages++; message.Batch != nil && !options.Batches {
+				return errors.New("got a batch")
+			}
 			return logbatch.Unpack(message, func(chunk *api.LogChunk) error {
-				if want := fmt.Sprintf("%0109d\n", chunks); string(chunk.Data) != want || chunk.At.Year() != 2027 {
+				if want := fmt.Sprintf("%0109d\n", chunks); string(chunk.Data) != want || chunk.At.Year() != 2020 {
 					return fmt.Errorf("got %q at %v, want %q", chunk.Data, chunk.At, want)
 				}
 				chunks++
 				return nil
 			})
 		})
-		if err != nil || chunks != lines || messages != want {
-			t.Errorf("%+v: %d lines in %d messages, %v; want %d in %d", options, chunks, messages, err, lines, want)
-		}
-	}
-}
-
-// No line waits for a later one, which may never come.
-func TestLinesThatCannotWait(t *testing.T) {
-	for _, options := range []api.LogOptions{{Follow: true}, {Grep: "rare"}, {Access: "web"}} {
-		if paceOf(options) != logbatch.AtOnce {
-			t.Errorf("%+v waits for a full batch", options)
+		if err != nil || chunks != lines || messages > most {
+			t.Errorf("%+v: %d lines in %d messages, %v; want %d in at most %d", options, chunks, messages, err, lines, most)
 		}
 	}
 }

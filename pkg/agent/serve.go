@@ -40,7 +40,7 @@ func ServeOutput(mux *rpc.Mux, output Output, filter logfilter.Filter, kept func
 		ofTask := func(ctx context.Context, options api.LogOptions, send func(*api.LogChunk) error) error {
 			return all(ctx, req.Task, options, send)
 		}
-		err := logbatch.Send(req.Options, paceOf(req.Options), send, func(add func(*api.LogChunk) error) error {
+		err := logbatch.Send(req.Options, send, func(add func(*api.LogChunk) error) error {
 			return filter.Read(ctx, ofTask, req.Options, add)
 		})
 		if err != nil && (ctx.Err() != nil || errors.Is(err, api.ErrRuntimeUnavailable)) { // a manager that follows the output asks again
@@ -48,15 +48,6 @@ func ServeOutput(mux *rpc.Mux, output Output, filter logfilter.Filter, kept func
 		}
 		return err
 	})
-}
-
-// paceOf lets a line wait for others only if the next line or the end of the log follows at once. The engine delivers
-// lines one by one, so batches would stay small otherwise.
-func paceOf(options api.LogOptions) logbatch.Pace {
-	if options.Follow || options.Grep != "" || options.Access != "" {
-		return logbatch.AtOnce
-	}
-	return logbatch.WhenFull
 }
 
 // chunkWriter sends what a task wrote to one of its outputs. Each Write has a line, or a part of one,

@@ -72,14 +72,12 @@ type LogChunk struct {
 	Batch *LogBatch `json:"batch,omitempty"`
 }
 
-// LogBatch is a sequence of chunks. From, At and Sizes have an element for each chunk: JSON decodes such lists much
-// faster than objects.
+// LogBatch is a sequence of chunks.
 type LogBatch struct {
 	Sources []LogSource `json:"sources"`
-	From    []int       `json:"from"`  // index in Sources
-	At      []int64     `json:"at"`    // Unix time in nanoseconds; 0: unknown
-	Sizes   []int       `json:"sizes"` // bytes of Data
-	// Data follows the message's JSON and a line break, as it is. As base64 it would be most of a log's cost.
+	// Data follows the message's JSON and a line break, as it is: as JSON it would be most of a log's cost. Each chunk has
+	// a head of three big-endian numbers, and then its data. The numbers are its index in Sources (32 bits), the size of
+	// its data (32 bits), and its Unix time in nanoseconds (64 bits; 0: unknown).
 	Data []byte `json:"-"`
 }
 

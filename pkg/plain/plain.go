@@ -34,7 +34,10 @@ func Visible(text string) string {
 
 // Steers reports whether a terminal acts on a character instead of showing it.
 func Steers(r rune) bool {
-	return r != '\n' && r != '\t' && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r))
+	if r <= unicode.MaxLatin1 { // most text, which needs no search in a table
+		return unicode.IsControl(r) && r != '\n' && r != '\t'
+	}
+	return unicode.Is(unicode.Bidi_Control, r)
 }
 
 // Colour matches the codes that change the colour or style of text (SGR).

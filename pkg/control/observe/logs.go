@@ -24,7 +24,7 @@ type logSubject func(snap *api.Snapshot) (wants func(*api.Task) bool, more bool)
 // ServiceLogs streams the output of a service's tasks, or of one task, including tasks that have
 // ended.
 func (s *Server) ServiceLogs(ctx context.Context, req *api.ServiceLogsRequest, send func(*api.LogChunk) error) error {
-	return logbatch.Send(req.Options, logbatch.AtOnce, send, func(add func(*api.LogChunk) error) error { return s.serviceLogs(ctx, req, add) })
+	return logbatch.Send(req.Options, send, func(add func(*api.LogChunk) error) error { return s.serviceLogs(ctx, req, add) })
 }
 
 func (s *Server) serviceLogs(ctx context.Context, req *api.ServiceLogsRequest, send func(*api.LogChunk) error) error {
@@ -128,7 +128,7 @@ func oneTask(id api.TaskID) logSubject {
 // StackLogs streams the output of a stack's tasks, as ServiceLogs does for one service. It includes removed
 // services, and with Follow those that are deployed later.
 func (s *Server) StackLogs(ctx context.Context, req *api.StackLogsRequest, send func(*api.LogChunk) error) error {
-	return logbatch.Send(req.Options, logbatch.AtOnce, send, func(add func(*api.LogChunk) error) error { return s.stackLogs(ctx, req, add) })
+	return logbatch.Send(req.Options, send, func(add func(*api.LogChunk) error) error { return s.stackLogs(ctx, req, add) })
 }
 
 func (s *Server) stackLogs(ctx context.Context, req *api.StackLogsRequest, send func(*api.LogChunk) error) error {

@@ -5,6 +5,7 @@
 package logbatch
 
 import (
+	"encoding/binary"
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
@@ -12,6 +13,9 @@ import (
 
 // errDamaged is no reason to ask again, so it has a code.
 var errDamaged = api.Errorf(api.CodeInternal, "a batch of log lines is damaged")
+
+// headSize is the size of the numbers before a chunk's data: see api.LogBatch.Data.
+const headSize = 4 + 4 + 8
 
 // packer builds a batch. The zero value is empty.
 type packer struct {
@@ -36,9 +40,9 @@ func (p *packer) add(chunk *api.LogChunk) {
 	if !chunk.At.IsZero() {
 		at = chunk.At.UnixNano()
 	}
-	b.From = append(b.From, index)
-	b.At = append(b.At, at)
-	b.Sizes = append(b.Sizes, len(chunk.Data))
+	b.Data = binary.BigEndian.AppendUint32(b.Data, uint32(index))
+	b.Data = binary.BigEndian.AppendUint32(b.Data, uint32(len(chunk.Data)))
+	b.Data = binary.BigEndian.AppendUint64(b.Data, uint64(at))
 	b.Data = append(b.Data, chunk.Data...)
 }
 
@@ -49,18 +53,20 @@ func Unpack(message *api.LogChunk, each func(*api.LogChunk) error) error {
 	if b == nil {
 		return each(message)
 	}
-	if len(b.From) != len(b.Sizes) || len(b.At) != len(b.Sizes) {
-		return errDamaged
-	}
-	data := b.Data
-	for i, size := range b.Sizes {
-		if size < 0 || size > len(data) || b.From[i] < 0 || b.From[i] >= len(b.Sources) { // workers are not trusted
+	for data := b.Data; len(data) > 0; {
+		if len(data) < headSize { // workers are not trusted
 			return errDamaged
 		}
-		s := b.Sources[b.From[i]]
+		index, size := int(binary.BigEndian.Uint32(data)), int(binary.BigEndian.Uint32(data[4:]))
+		at := int64(binary.BigEndian.Uint64(data[8:]))
+		data = data[headSize:]
+		if index >= len(b.Sources) || size > len(data) {
+			return errDamaged
+		}
+		s := b.Sources[index]
 		chunk := &api.LogChunk{Task: s.Task, TaskID: s.TaskID, Node: s.Node, Stderr: s.Stderr, Notice: s.Notice, Filtered: s.Filtered, Data: data[:size:size]}
-		if b.At[i] != 0 {
-			chunk.At = time.Unix(0, b.At[i]).UTC()
+		if at != 0 {
+			chunk.At = time.Unix(0, at).UTC()
 		}
 		if err := each(chunk); err != nil {
 			return err

@@ -1,7 +1,6 @@
 package logbatch
 
 import (
-	"encoding/json"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -19,7 +18,7 @@ var batches = api.LogOptions{Batches: true}
 
 // All chunks arrive as they were, also before an error, and also if the caller knows no batches.
 func TestChunksSurvive(t *testing.T) {
-	at := time.Unix(1800000000, 123456789)
+	at := time.Unix(1700000000, 123456789)
 	want := []api.LogChunk{
 		{Task: "web.1", TaskID: "a", Node: "n1", At: at, Data: []byte("one\n")},
 		{Task: "web.2", TaskID: "b", Node: "n2", At: at.Add(-1), Stderr: true, Filtered: true, Data: []byte("\xff\x00 part")},
@@ -27,11 +26,12 @@ func TestChunksSurvive(t *testing.T) {
 		{Task: "web.1", TaskID: "a", Node: "n1", At: at},
 	}
 	broken := errors.New("broken")
-	for options, wantMessages := range map[api.LogOptions]int{{}: len(want), batches: 1} {
+	for _, options := range []api.LogOptions{{}, batches} {
 		var got []api.LogChunk
-		messages := 0
-		err := Send(options, WhenFull, func(message *api.LogChunk) error {
-			messages++
+		err := Send(options, func(message *api.LogChunk) error {
+			if isBatch := message.Batch != nil; isBatch != options.Batches {
+				t.Errorf("%+v: got %+v", options, message)
+			}
 			return Unpack(message, func(chunk *api.LogChunk) error {
 				got = append(got, *chunk)
 				_ = append(chunk.Data, '!') // must not reach the next chunk
@@ -43,29 +43,30 @@ func TestChunksSurvive(t *testing.T) {
 			}
 			return broken
 		})
-		if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" || !errors.Is(err, broken) || messages != wantMessages {
-			t.Errorf("%+v: %v after %d messages (-want +got):\n%s", options, err, messages, diff)
+		if diff := cmp.Diff(want, got, cmpopts.EquateEmpty()); diff != "" || !errors.Is(err, broken) {
+			t.Errorf("%+v: %v (-want +got):\n%s", options, err, diff)
 		}
 	}
 }
 
-// A line leaves at once. The lines that arrive meanwhile share the next message, and a slow receiver stops the reader.
-func TestAtOnce(t *testing.T) {
+// A new line leaves at once. The lines that arrive meanwhile share the next message, and a slow receiver stops the reader.
+func TestNewLines(t *testing.T) {
+	const fullChunks = fullBytes / headSize
 	synctest.Test(t, func(t *testing.T) {
 		start := time.Now()
 		var sizes []int
-		err := Send(batches, AtOnce, func(message *api.LogChunk) error {
+		err := Send(batches, func(message *api.LogChunk) error {
 			if len(sizes) == 0 && time.Since(start) > 0 {
 				t.Errorf("the first line has waited for %v", time.Since(start))
 			}
-			sizes = append(sizes, len(message.Batch.Sizes))
+			sizes = append(sizes, len(message.Batch.Data)/headSize)
 			time.Sleep(time.Second)
 			return nil
 		}, func(add sender) error {
-			_ = add(&api.LogChunk{})
+			_ = add(&api.LogChunk{At: start})
 			time.Sleep(time.Millisecond)
 			for range 2*fullChunks + 5 {
-				_ = add(&api.LogChunk{})
+				_ = add(&api.LogChunk{At: time.Now()})
 			}
 			return nil
 		})
@@ -75,37 +76,61 @@ func TestAtOnce(t *testing.T) {
 	})
 }
 
+// Old lines share a message, but do not wait long for a later one, which may never come. A new line takes them along.
+func TestOldLines(t *testing.T) {
+	type message struct {
+		After  time.Duration
+		Chunks int
+	}
+	synctest.Test(t, func(t *testing.T) {
+		start := time.Now()
+		old := &api.LogChunk{At: start.Add(-time.Hour)}
+		var got []message
+		err := Send(batches, func(m *api.LogChunk) error {
+			got = append(got, message{time.Since(start), len(m.Batch.Data) / headSize})
+			return nil
+		}, func(add sender) error {
+			_ = add(old)
+			time.Sleep(patience / 2)
+			_ = add(old)
+			time.Sleep(time.Minute - patience/2)
+			_ = add(old)
+			_ = add(&api.LogChunk{At: time.Now()})
+			time.Sleep(time.Minute)
+			return nil
+		})
+		if diff := cmp.Diff([]message{{patience, 2}, {time.Minute, 2}}, got); diff != "" || err != nil {
+			t.Errorf("%v; messages (-want +got):\n%s", err, diff)
+		}
+	})
+}
+
 func TestReaderLearnsThatTheReceiverIsGone(t *testing.T) {
 	gone := errors.New("gone")
-	for _, pace := range []Pace{AtOnce, WhenFull} {
-		err := Send(batches, pace, func(*api.LogChunk) error { return gone }, func(add sender) error {
-			for {
-				if err := add(&api.LogChunk{Data: []byte("line\n")}); err != nil {
-					return err
-				}
+	err := Send(batches, func(*api.LogChunk) error { return gone }, func(add sender) error {
+		for {
+			if err := add(&api.LogChunk{Data: []byte("line\n")}); err != nil {
+				return err
 			}
-		})
-		if !errors.Is(err, gone) {
-			t.Errorf("pace %d: %v", pace, err)
 		}
+	})
+	if !errors.Is(err, gone) {
+		t.Error(err)
 	}
 }
 
 func TestDamagedBatches(t *testing.T) {
-	for _, text := range []string{
-		`{"sources":[{}],"from":[0],"at":[0],"sizes":[1]}`,
-		`{"sources":[{}],"from":[0],"at":[0],"sizes":[-1]}`,
-		`{"sources":[{}],"from":[1],"at":[0],"sizes":[0]}`,
-		`{"sources":[{}],"from":[-1],"at":[0],"sizes":[0]}`,
-		`{"sources":[{}],"from":[],"at":[0],"sizes":[0]}`,
-		`{"sources":[{}],"from":[0],"at":[],"sizes":[0]}`,
+	const at = "\x00\x00\x00\x00\x00\x00\x00\x00"
+	for name, data := range map[string]string{
+		"half a head":       "\x00\x00\x00\x00",
+		"missing data":      "\x00\x00\x00\x00" + "\x00\x00\x00\x01" + at,
+		"the largest size":  "\x00\x00\x00\x00" + "\xff\xff\xff\xff" + at,
+		"an unknown source": "\x00\x00\x00\x01" + "\x00\x00\x00\x00" + at,
+		"the largest index": "\xff\xff\xff\xff" + "\x00\x00\x00\x00" + at,
 	} {
-		var message api.LogChunk
-		if err := json.Unmarshal([]byte(text), &message.Batch); err != nil {
-			t.Fatal(err)
-		}
-		if err := Unpack(&message, nil); !errors.Is(err, errDamaged) {
-			t.Errorf("%s: %v", text, err)
+		message := &api.LogChunk{Batch: &api.LogBatch{Sources: []api.LogSource{{}}, Data: []byte(data)}}
+		if err := Unpack(message, nil); !errors.Is(err, errDamaged) {
+			t.Errorf("%s: %v", name, err)
 		}
 	}
 }

@@ -35,18 +35,19 @@ func (l *lineJoiner) write(chunk *api.LogChunk) error {
 	if l.stamped && len(begun) > 0 && !chunk.At.IsZero() { // each part of a long line starts with the time
 		_, text, _ = bytes.Cut(text, []byte(" "))
 	}
-	data := append(begun, text...)
-	for {
-		i := bytes.IndexByte(data, '\n')
-		if i < 0 {
-			l.partial[key] = data
-			return nil
+	for part := range bytes.Lines(text) {
+		begun = append(begun, part...)
+		line, isWhole := bytes.CutSuffix(begun, []byte("\n"))
+		if !isWhole {
+			break
 		}
-		if err := l.line(key, data[:i]); err != nil {
+		if err := l.line(key, line); err != nil {
 			return err
 		}
-		data = data[i+1:]
+		begun = begun[:0]
 	}
+	l.partial[key] = begun
+	return nil
 }
 
 // to returns an output. It flushes the other one, so that a terminal shows both in order.
@@ -86,8 +87,9 @@ func (l *lineJoiner) line(key lineKey, text []byte) error {
 	if l.show != nil && !key.stderr {
 		shown = l.show(text)
 	}
-	_, err := out.WriteString(prefix + shown + "\n")
-	return err
+	_, _ = out.WriteString(prefix) // the last write returns the error
+	_, _ = out.WriteString(shown)
+	return out.WriteByte('\n')
 }
 
 // flush prints the buffered lines. After an error, each later write and flush of that output returns it too.
@@ -113,6 +115,11 @@ type logOutput struct {
 	colours bool // for the names of tasks
 }
 
+func newLogOutput(to io.Writer, colours bool) logOutput {
+	const buffer = 64 << 10 // about a batch of lines
+	return logOutput{bufio.NewWriterSize(to, buffer), colours && terminal.Redraws(to)}
+}
+
 // lineKey is an output of a task.
 type lineKey struct {
 	task   api.TaskID
@@ -122,7 +129,7 @@ type lineKey struct {
 
 func newLineJoiner(out, errOut io.Writer, colours bool) *lineJoiner {
 	return &lineJoiner{
-		out: logOutput{bufio.NewWriter(out), colours && terminal.Redraws(out)}, errOut: logOutput{bufio.NewWriter(errOut), colours && terminal.Redraws(errOut)},
+		out: newLogOutput(out, colours), errOut: newLogOutput(errOut, colours),
 		colours: make(map[string]int), partial: make(map[lineKey][]byte),
 	}
 }
