@@ -106,7 +106,7 @@ var accessCommands = slices.Concat(
 		orch("context use work"),
 		orch("context rm work"),
 		orch("ca rotate --detach"), // it waits for the user
-		orch("ca finish --yes").patient(),
+		orch("ca finish --yes"),
 		orch("user rm --yes ci"),
 	),
 )

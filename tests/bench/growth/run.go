@@ -18,7 +18,6 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	pkgdocker "github.com/orch-dev/orch/pkg/docker"
-	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // patience limits one step.
@@ -37,10 +36,7 @@ func (s *site) run(ctx context.Context, st step) (r result, err error) {
 	defer cancel()
 	switch st.to {
 	case toOrch:
-		wait.Poll(ctx, time.Second, func() bool {
-			r, err = s.command(ctx, st)
-			return r.refusal == nil || !st.isPatient
-		})
+		r, err = s.command(ctx, st)
 	case toLab:
 		err = s.restart(ctx)
 	default:

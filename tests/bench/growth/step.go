@@ -28,7 +28,6 @@ type step struct {
 	isUntimed bool
 	isEndless bool
 	isRefused bool
-	isPatient bool
 	judges    bool
 	readsFile bool
 }
@@ -59,9 +58,6 @@ func (s step) endless() step { s.isEndless = true; return s }
 
 // refused marks a step that needs a state which the lab does not have. It times the search that leads to the refusal.
 func (s step) refused() step { s.isRefused = true; return s }
-
-// patient marks a command that is refused until the cluster has done something by itself. It runs again each second.
-func (s step) patient() step { s.isPatient = true; return s }
 
 // judging marks a command whose exit status is its verdict on the cluster.
 func (s step) judging() step { s.judges = true; return s }

@@ -213,33 +213,3 @@ func printAbsent(out io.Writer, s *api.AuthorityStatus) {
 	}
 	fmt.Fprintln(out, ".\nTo remove it now, run `orch ca finish`.")
 }
-
-func newFinishCommand(c *cli.Daemon) *cobra.Command {
-	return cli.AskFirst(&cobra.Command{
-		Use:   "finish",
-		Short: "End a rotation now, without waiting for absent nodes and users",
-		Long: `End a rotation now, without waiting for absent nodes and users (orch ca lists them). Nodes that have
-not renewed have to leave and join again. Users that have not renewed need a new file from
-orch user renew.`,
-		Args: cli.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := renewBeforeFinish(cmd, c); err != nil {
-				return err
-			}
-			status, err := cli.Call(cmd, c, api.CallFinishRotation, &api.Empty{})
-			if err == nil {
-				fmt.Fprintln(cmd.OutOrStdout(), "the cluster's authority is", authorityID(status.Authority))
-			}
-			return err
-		},
-	}, "Lock out the nodes and users that have not renewed?")
-}
-
-// renewBeforeFinish gives the caller's context a certificate of the next authority, so that the caller keeps access.
-func renewBeforeFinish(cmd *cobra.Command, c *cli.Daemon) error {
-	status, err := cli.Call(cmd, c, api.CallAuthority, &api.Empty{})
-	if err != nil || status.Next == nil || !c.HasStoredContext() {
-		return err
-	}
-	return c.KeepAccess(cmd)
-}
