@@ -14,6 +14,9 @@ func (s *Snapshot) Migrations() map[ServiceID]bool {
 			}
 		}
 	}
+	if len(awaited) == 0 {
+		return nil
+	}
 	migrations := map[ServiceID]bool{}
 	for id, svc := range s.Services {
 		switch {

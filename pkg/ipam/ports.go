@@ -155,6 +155,9 @@ func reserved(snap *api.Snapshot, port api.Port) string {
 func (p *planner) assignPorts() {
 	claims := claims{}
 	services := byAge(p.snap.Services)
+	if !slices.ContainsFunc(services, mayNeedPorts) { // as in most plans
+		return
+	}
 	wanted := make([][]api.Port, len(services))
 	for i, s := range services {
 		wanted[i] = keepAutomatic(s)
@@ -177,6 +180,12 @@ func (p *planner) assignPorts() {
 			p.service(s).Ports = ports
 		}
 	}
+}
+
+// mayNeedPorts is false for a service that has the ports that it asks for, whatever other services have.
+func mayNeedPorts(s *api.Service) bool {
+	mayBeShared := func(port api.Port) bool { return port.Host && port.Published == 0 }
+	return !slices.Equal(keepAutomatic(s), s.Ports) || slices.ContainsFunc(s.Spec.Ports, mayBeShared)
 }
 
 // portSet has ports without their rules for clients.
