@@ -34,7 +34,7 @@ type options struct {
 func main() {
 	rig.Serve()
 	var opt options
-	flag.IntVar(&opt.rounds, "rounds", 9, "how often each step is measured; a whole run has 3 rounds with 1,000 nodes, and in the live cluster")
+	flag.IntVar(&opt.rounds, "rounds", 9, "how often each step is measured; a whole run has 3 rounds in the live cluster")
 	flag.StringVar(&opt.size, "size", "", "measure only one cluster, of `NODESxTASKS`")
 	flag.StringVar(&opt.only, "only", "node,leader", "with -size: the `parts` to measure; node and leader, or some of update, lost-node and lost-manager")
 	flag.BoolVar(&opt.aged, "aged", false, "with -size: first update all services five times")

@@ -15,8 +15,8 @@ import (
 const (
 	// agedUpdates fill each slot's list of ended tasks.
 	agedUpdates = 5
-	// slowRounds is the number of samples of the largest cluster, and of the live one.
-	slowRounds = 3
+	// liveRounds is the number of samples of the live cluster.
+	liveRounds = 3
 )
 
 var (
@@ -99,14 +99,10 @@ func interleave(subjects []*subject, rounds int, steps ...rig.Step) error {
 
 // steps compares single steps in clusters of several sizes.
 func (b *bench) steps(ctx context.Context) error {
-	c := comparison{small: sized(30, 300), large: sized(100, 3000), aged: sized(100, 3000), huge: sized(1000, 30_000)}
+	c := comparison{small: sized(30, 300), large: sized(100, 3000), aged: sized(100, 3000)}
 	c.aged.Updates = agedUpdates
 	together := []*subject{c.small, c.large, c.aged}
-	alone := []*subject{c.huge}
 	if err := b.with(ctx, together, func() error { return interleave(together, b.rounds, singleSteps...) }); err != nil {
-		return err
-	}
-	if err := b.with(ctx, alone, func() error { return interleave(alone, slowRounds, singleSteps...) }); err != nil {
 		return err
 	}
 	c.report(b.out, b.rounds)
@@ -120,7 +116,7 @@ func (b *bench) live(ctx context.Context) error {
 	alone := []*subject{s}
 	err := b.with(ctx, alone, func() error {
 		for _, step := range liveSteps { // lost nodes last: they do not return
-			if err := interleave(alone, slowRounds, step); err != nil {
+			if err := interleave(alone, liveRounds, step); err != nil {
 				return err
 			}
 		}
@@ -129,7 +125,7 @@ func (b *bench) live(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	b.out.Block("live", fmt.Sprintf("Median of %d rounds with %v", slowRounds, s), liveTable(s))
+	b.out.Block("live", fmt.Sprintf("Median of %d rounds with %v", liveRounds, s), liveTable(s))
 	return nil
 }
 

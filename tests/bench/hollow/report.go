@@ -75,16 +75,16 @@ func (s *subject) heaps() string {
 
 // comparison has the clusters whose single steps are measured.
 type comparison struct {
-	small, large, aged, huge *subject
+	small, large, aged *subject
 }
 
 func (c comparison) report(out *figures.Report, rounds int) {
-	method := fmt.Sprintf("Median of %d interleaved rounds, and of %d rounds with %s nodes", rounds, slowRounds, figures.Count(c.huge.Nodes))
+	method := fmt.Sprintf("Median of %d interleaved rounds", rounds)
 	forUsers := figures.Table{{"CPU time", "each node, for one replaced task", "the leader, to accept one stack's update"}}
 	forMaintainers := figures.Table{{
 		"", "node: allocated for a replaced task", "leader: CPU time of its plans (allocated)", "leader: allocated to accept an update", "heap: node, leader",
 	}}
-	for _, s := range []*subject{c.small, c.large, c.aged, c.huge} {
+	for _, s := range []*subject{c.small, c.large, c.aged} {
 		forUsers.Add(s.String(), nodeReplaces.time(s), leaderAccepts.time(s))
 		forMaintainers.Add(s.String(), megabytes(nodeReplaces.allocated(s)), leaderPlans.cell(s), megabytes(leaderAccepts.allocated(s)), s.heaps())
 	}
