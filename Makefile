@@ -12,7 +12,7 @@ export GOFLAGS := $(SAME_FLAGS) $(filter-out $(SAME_FLAGS),$(GOFLAGS))
 COMMIT ?= $(shell git describe --always --abbrev=12 --exclude='*' --dirty=.dirty 2>/dev/null)
 # Only the workflow release sets this URL. The program then downloads its packages from there, and links to the manual there.
 RELEASE_REPOSITORY =
-BUILD_FLAGS = -ldflags '-s -w -X main.commit=$(COMMIT) -X github.com/orch-dev/orch/internal/manual.Repository=$(RELEASE_REPOSITORY)'
+BUILD_FLAGS = -ldflags '-s -w -X main.commit=$(COMMIT) -X github.com/orch-dev/orch/pkg/base/manual.Repository=$(RELEASE_REPOSITORY)'
 
 # Run by `go run`, so that they are neither installed nor in go.mod.
 GOLANGCI_LINT = $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.12.2

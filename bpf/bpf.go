@@ -1,5 +1,5 @@
 // Package bpf holds the data plane's eBPF programs and their generated
-// bindings. It has no logic: pkg/dataplane loads the programs and fills the
+// bindings. It has no logic: pkg/net/dataplane loads the programs and fills the
 // maps. The comment at the top of orch.c describes the paths of packets and
 // lists the maps.
 package bpf

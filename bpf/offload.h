@@ -3,7 +3,7 @@
  *
  * One buffer can hold up to 64 KB of a stream. The sender's card cuts it into packets. The
  * receiver's kernel merges them again before TC, because a VXLAN device listens on the overlay's
- * port (pkg/dataplane/merge.go). Such a buffer has *tunnel marks*: they tell drivers where its
+ * port (pkg/net/dataplane/merge.go). Such a buffer has *tunnel marks*: they tell drivers where its
  * inner headers are. Older kernels lack some of the flags here, and refuse them before they change
  * the buffer. So each function tries the best way first.
  */
@@ -41,7 +41,7 @@ static __always_inline bool add_outer_headers(struct __sk_buff *skb, bool v6)
 	if (err != -EALREADY || skb->gso_size)
 		return !err;
 	/* The packet has marks already: a task forwards it, or has a tunnel of its own. A single
-	 * packet needs no others, and a task's device segments such buffers (pkg/netdev).
+	 * packet needs no others, and a task's device segments such buffers (pkg/net/netdev).
 	 */
 	if (!v6)
 		return !resize(skb, OVERLAY_OVERHEAD, 0);

@@ -120,9 +120,9 @@
  * Maps
  *
  *   User space makes its maps equal to the network plan on each change. The package comment of
- *   pkg/network says how a node learns of a task on another node. The programs write flows,
+ *   pkg/plan/network says how a node learns of a task on another node. The programs write flows,
  *   sessions and fragments; user space deletes the expired ones. If a task's socket has gone
- *   without a FIN or reset, user space on B sends the reset: see pkg/dataplane/abandoned.go.
+ *   without a FIN or reset, user space on B sends the reset: see pkg/net/dataplane/abandoned.go.
  *
  *   map            type      content                            written
  *   node_config    array     this node                          by user space

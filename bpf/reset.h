@@ -3,7 +3,7 @@
  * destination (RFC 9293, 3.5.2), so that the client need not wait for a timeout. The client
  * accepts only a reset with the sequence number that it expects (RFC 5961, 3.2), which is its own
  * acknowledgment number. A client that sends nothing gets its reset from user space
- * (pkg/dataplane/reset.go), which takes the number from the flow.
+ * (pkg/net/dataplane/reset.go), which takes the number from the flow.
  */
 #ifndef ORCH_RESET_H
 #define ORCH_RESET_H

@@ -31,7 +31,7 @@
 #include "rewrite.h"
 
 #define ALTERNATIVE_PORTS 8
-#define IPV6_SHARE 4	/* ipv6Share of pkg/dataplane */
+#define IPV6_SHARE 4	/* ipv6Share of pkg/net/dataplane */
 #define NODE_ALLOWANCES 8 /* of tasks; they fill half of the lasting map */
 #define PRIVILEGED 1024 /* lower ports are reserved for privileged processes on most systems */
 

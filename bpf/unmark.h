@@ -3,7 +3,7 @@
  *
  * Most cards refuse a buffer with stale marks, so the kernel would segment it and compute its
  * checksums. Before Linux 7.3, only a tunnel device clears the marks. So the reply gets a new VXLAN
- * header, for 127.0.0.1, and the merge device removes that again (pkg/dataplane/merge.go). The
+ * header, for 127.0.0.1, and the merge device removes that again (pkg/net/dataplane/merge.go). The
  * device's program sends the reply on, and the card segments it.
  *
  * This way leads through the node's firewall, on the loopback device. A firewall may close it at

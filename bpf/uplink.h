@@ -167,7 +167,7 @@ static __noinline bool add_ethernet(struct __sk_buff *skb)
 /* Can a packet to a task's address, outside the overlay, be a reply to a masqueraded
  * connection? A bridge can pass packets through netfilter, which restores the task's
  * address before the bridge sees the packet. netfilter drops packets that are not replies:
- * see uninvited in pkg/netdev.
+ * see uninvited in pkg/net/netdev.
  */
 static __always_inline bool may_be_masqueraded_reply(const struct __sk_buff *skb)
 {

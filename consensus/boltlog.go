@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	bolt "go.etcd.io/bbolt"
 
-	"github.com/orch-dev/orch/internal/manual"
+	"github.com/orch-dev/orch/pkg/base/manual"
 )
 
 // boltLog stores Raft's log, term and vote in one bbolt file. Each method returns after

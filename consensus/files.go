@@ -9,7 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/orch-dev/orch/pkg/seal"
+	"github.com/orch-dev/orch/pkg/base/seal"
 )
 
 // files is a node's state on disk.

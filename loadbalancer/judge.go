@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
 )
 
 // Replica is a backend that could take new clients, as one balancer has seen it in the last round.

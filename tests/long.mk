@@ -101,7 +101,7 @@ test-apps: go ## WordPress with MariaDB, PostgreSQL, etcd, nginx and RabbitMQ: d
 	packaging/deps.sh apps
 	ORCH_APPS=1 $(LONG_TEST) ./tests/images -count=1 -timeout 15m -v
 	ORCH_APPS=1 $(LONG_TEST) ./tests/e2e -run '^TestApp[A-Z]' -skip '^TestAppShop$$' -count=1 -timeout 40m -v
-	ORCH_APPS=1 $(LONG_TEST) ./pkg/feature/backups/work -run '^TestPresetMySQLFrom80To84$$' -count=1 -timeout 15m -v
+	ORCH_APPS=1 $(LONG_TEST) ./pkg/storage/backups/work -run '^TestPresetMySQLFrom80To84$$' -count=1 -timeout 15m -v
 
 test-shop: deps ## a month of examples/shop: 20 releases beside docker compose, a new password, staging, a retired machine (root)
 	packaging/deps.sh apps

@@ -161,7 +161,7 @@ func TestDocsNameRealCommands(t *testing.T) {
 	pages = slices.DeleteFunc(pages, func(page string) bool { // generated, and results with the name of orch
 		return filepath.Base(page) == "commands.md" || filepath.Base(page) == "benchmarks.md"
 	})
-	advice, err := filepath.Glob("../../pkg/doctor/*.go")
+	advice, err := filepath.Glob("../../pkg/plan/doctor/*.go")
 	if err != nil || len(advice) == 0 {
 		t.Fatalf("the source of orch doctor: %v", err)
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/clitest"
 	"github.com/orch-dev/orch/cmd/orch/internal/terminal"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/plain"
+	"github.com/orch-dev/orch/pkg/base/plain"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/network"
+	"github.com/orch-dev/orch/pkg/plan/network"
 )
 
 // A service's last task serves new clients until its stop signal is due. Then its runner has the endpoint closed: every

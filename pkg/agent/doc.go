@@ -8,7 +8,7 @@
 //	task_runner.go  the runner compares the desired state with the container and takes the next step
 //	start.go        image, sandbox, network, secrets, container
 //	ready.go        starting until healthy, or until it listens; then running
-//	report.go       the managers get each new status; pkg/network says how other nodes learn of it
+//	report.go       the managers get each new status; pkg/plan/network says how other nodes learn of it
 //	stop.go         the end: on request, by itself, or because the task is unhealthy
 //
 // network.go applies the view to the data plane, which start.go waits for. The other files:

@@ -4,7 +4,7 @@ import (
 	"context"
 	"slices"
 
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
 )
 
 // UseGossip lets the directory prefer the managers that are alive according to gossip, even at

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
 )
 
 // received is the state that a stream has brought.

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/database"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
+	"github.com/orch-dev/orch/pkg/plan/database"
 )
 
 // clientsFirst is how long database servers wait for the end of the node's other tasks, which may still need them.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/database"
+	"github.com/orch-dev/orch/pkg/plan/database"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/pkg/rpc"
-	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // reportTimeout limits a report. After it, another manager is tried.

@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/sysctl"
+	"github.com/orch-dev/orch/pkg/net/sysctl"
 	"github.com/orch-dev/orch/tests/need"
 )
 

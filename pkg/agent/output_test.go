@@ -7,10 +7,10 @@ import (
 	"io"
 	"testing"
 
-	"github.com/orch-dev/orch/internal/logfilter"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/internal/logbatch"
+	"github.com/orch-dev/orch/pkg/plan/logfilter"
 	"github.com/orch-dev/orch/pkg/rpc"
+	"github.com/orch-dev/orch/pkg/rpc/logbatch"
 )
 
 // talkative is the output of a task with this many lines of 110 bytes.

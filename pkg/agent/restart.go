@@ -7,14 +7,14 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/volume"
+	"github.com/orch-dev/orch/pkg/plan/volume"
 )
 
 // Normally the leader replaces a task that has ended. While no leader answers, the node restarts the
 // task's container instead, in the same sandbox. The task keeps its address, secrets and volumes. Its
 // end is never reported, so a leader that returns creates no second task.
 
-// rowMemory and minDelay have the same meaning as for the leader's restarts: see pkg/orchestrator.
+// rowMemory and minDelay have the same meaning as for the leader's restarts: see pkg/plan/orchestrator.
 const (
 	rowMemory = 5 * time.Minute
 	minDelay  = time.Second

@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orch-dev/orch/internal/logfilter"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/internal/logbatch"
+	"github.com/orch-dev/orch/pkg/plan/logfilter"
 	"github.com/orch-dev/orch/pkg/rpc"
+	"github.com/orch-dev/orch/pkg/rpc/logbatch"
 )
 
 // with returns a handler that first opens the node component that it needs. Opening fails while the node is

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/network"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
+	"github.com/orch-dev/orch/pkg/plan/network"
 )
 
 const (

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
 )
 
 // The lease is checked every leasePoll while a singleton may have to stop. Otherwise it is

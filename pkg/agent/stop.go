@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/internal/crash"
+	"github.com/orch-dev/orch/pkg/base/crash"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
 )
 
 // cell holds a value that one goroutine sets and others wait for.

@@ -83,7 +83,7 @@ type Cluster struct {
 	// nodes share and volumes of global services. Sorted by volume, node and slot.
 	Volumes []VolumeCopy `json:"volumes,omitempty"`
 	// VolumesRecorded: each volume has a record, and Volumes is only filled from these. Otherwise the records are made from
-	// Volumes: see pkg/volume/migrate.go.
+	// Volumes: see pkg/plan/volume/migrate.go.
 	VolumesRecorded bool `json:"volumesRecorded,omitempty"`
 
 	// Return is the default return path of published ports. Empty: ReturnTunnel.

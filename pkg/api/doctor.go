@@ -26,7 +26,7 @@ type Card struct {
 }
 
 // NodeFacts are the results of a node's examination of itself and its paths to other nodes.
-// pkg/doctor judges them. A fact that could not be determined has an error field.
+// pkg/plan/doctor judges them. A fact that could not be determined has an error field.
 type NodeFacts struct {
 	Info     NodeInfo  `json:"info"`
 	Features []Feature `json:"features"`

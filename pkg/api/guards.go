@@ -6,7 +6,7 @@ import (
 )
 
 // A guard restricts who may reach a service, or what the service may call. This file says whether a spec has one.
-// pkg/change/guards.go has the table of all guards, and rollback_guards.go keeps them during a rollback.
+// pkg/plan/change/guards.go has the table of all guards, and rollback_guards.go keeps them during a rollback.
 
 // Restricts reports whether the sources leave out some clients. Users write 0.0.0.0/0 or ::/0 to admit everybody.
 func (s Sources) Restricts() bool {

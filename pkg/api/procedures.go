@@ -1,8 +1,8 @@
 package api
 
 // To add a procedure, add a row below, and its request and response to this package. A feature or a part of
-// pkg/control serves it with rpc.Serve, and clients call it with rpc.Do. The compiler checks both against the row.
-// The tests of pkg/api, pkg/control and pkg/node check every row's access. pkg/internal/audit says what the audit trail
+// pkg/manager/control serves it with rpc.Serve, and clients call it with rpc.Do. The compiler checks both against the row.
+// The tests of pkg/api, pkg/manager/control and pkg/node check every row's access. pkg/manager/audit says what the audit trail
 // records of a procedure that users call.
 
 // Answered by a node on its local socket.
@@ -109,19 +109,19 @@ var (
 	CallImageSources = unary[ImageSourcesRequest, ImageSources]("/orch.cluster/ImageSources", AccessMember, ByLeader, Writes) // the sources get a grant
 )
 
-// ProposeMirrorPath is the procedure by which a node changes the record of a mirror. pkg/volume has its messages.
+// ProposeMirrorPath is the procedure by which a node changes the record of a mirror. pkg/plan/volume has its messages.
 var ProposeMirrorPath = row("/orch.cluster/ProposeMirror", AccessMember, ByLeader, Writes)
 
-// MirrorRoomPath is the procedure that asks a node how much room it has for mirrors. pkg/feature/mirrors has its response.
+// MirrorRoomPath is the procedure that asks a node how much room it has for mirrors. pkg/storage/mirrors has its response.
 var MirrorRoomPath = row("/orch.agent/MirrorRoom", AccessManager, ByNode, Reads)
 
-// FetchImagePath is the procedure that has a node get an image before a task needs it. pkg/feature has its messages.
+// FetchImagePath is the procedure that has a node get an image before a task needs it. pkg/manager/feature has its messages.
 var FetchImagePath = row("/orch.agent/FetchImage", AccessManager, ByNode, Writes)
 
-// ShutdownPath is the procedure by which a node tells the leader that its machine shuts down. pkg/reboot has its request.
+// ShutdownPath is the procedure by which a node tells the leader that its machine shuts down. pkg/plan/reboot has its request.
 var ShutdownPath = row("/orch.cluster/Shutdown", AccessMember, ByLeader, Writes)
 
-// AuditTrailPath is the procedure by which a manager copies the audit trail of another. pkg/internal/audit has its messages.
+// AuditTrailPath is the procedure by which a manager copies the audit trail of another. pkg/manager/audit has its messages.
 var AuditTrailPath = row("/orch.cluster/AuditTrail", AccessManager, ByManager, Reads)
 
 // Forecasts and reboots.

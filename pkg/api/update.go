@@ -75,7 +75,7 @@ type UpdateStatus struct {
 	// Verdict is set by the leader if the new tasks have served clients clearly worse. Resuming clears it.
 	Verdict *Verdict `json:"verdict,omitempty"`
 	// AwaitsClients holds the update after its first ready task, until that task has had enough traffic for a verdict.
-	// pkg/feature/judge sets the field, and clears it within seconds.
+	// pkg/stacks/errorrate sets the field, and clears it within seconds.
 	AwaitsClients bool `json:"awaitsClients,omitempty"`
 }
 

@@ -5,7 +5,7 @@ package api
 type VariableUse struct {
 	// Owner is the full name of a service. For a secret or config it is FileOwner.
 	Owner string `json:"owner"`
-	// Setting is the name that pkg/passwords gives the setting: "command", "environment.DB_PASSWORD".
+	// Setting is the name that pkg/plan/passwords gives the setting: "command", "environment.DB_PASSWORD".
 	Setting  string `json:"setting,omitempty"`
 	Variable string `json:"variable,omitempty"`
 	// Unset: the variable is not set, or is empty. Fallback then is what the compose file uses in its place.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/cron"
+	"github.com/orch-dev/orch/pkg/base/cron"
 )
 
 // backupTimes converts the keys at and timezone of a policy whose Every is set.

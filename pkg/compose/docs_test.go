@@ -13,7 +13,7 @@ import (
 
 	"github.com/orch-dev/orch/consensus"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/input"
+	"github.com/orch-dev/orch/pkg/base/input"
 )
 
 const limitsHead = `

@@ -8,7 +8,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/database"
+	"github.com/orch-dev/orch/pkg/plan/database"
 )
 
 // extension applies a service's x-orch, orch's own settings.

@@ -12,7 +12,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/cron"
+	"github.com/orch-dev/orch/pkg/base/cron"
 )
 
 // A job is scanned and converted as a service of the same name: its keys are recorded at services.NAME, and most

@@ -10,7 +10,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/compose/proxylabels"
+	"github.com/orch-dev/orch/pkg/compose/internal/proxylabels"
 )
 
 // fromLabels is the value of x-orch.http with which labels for other proxies become routes.

@@ -6,7 +6,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/database"
+	"github.com/orch-dev/orch/pkg/plan/database"
 )
 
 // setUpScripts gives a restart condition to the services that may be set-up scripts. In a file that uses the key

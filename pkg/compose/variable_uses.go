@@ -9,7 +9,7 @@ import (
 	"github.com/compose-spec/compose-go/v2/template"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/passwords"
+	"github.com/orch-dev/orch/pkg/plan/passwords"
 )
 
 // The leader must know which settings come from variables: see api.VariableUse. compose-go's model does not tell, and

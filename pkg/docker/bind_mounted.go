@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/internal/mounttable"
+	"github.com/orch-dev/orch/pkg/base/mounttable"
 )
 
 // After a reboot, a disk or a share may be mounted late, or not at all. A task would then find the empty directory below

@@ -9,8 +9,8 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/keyed"
 	"github.com/orch-dev/orch/pkg/docker/images"
-	"github.com/orch-dev/orch/pkg/docker/internal/keyed"
 )
 
 // Config names the engine and the scope of this node's containers.

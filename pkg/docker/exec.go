@@ -15,10 +15,10 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/client"
 
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/shell"
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/pkg/docker/internal/dockerd"
-	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // killedCode is the exit code of a command that SIGKILL has ended.

@@ -15,9 +15,9 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/atomicfile"
+	"github.com/orch-dev/orch/pkg/base/atomicfile"
+	"github.com/orch-dev/orch/pkg/base/crash"
 	"github.com/orch-dev/orch/pkg/docker/internal/dockerd"
-	"github.com/orch-dev/orch/pkg/internal/crash"
 )
 
 // hookRecord is a file in the task's directory. So a daemon that restarts does not repeat the hook.

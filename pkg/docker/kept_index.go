@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/atomicfile"
+	"github.com/orch-dev/orch/pkg/base/atomicfile"
 )
 
 // indexFile is the name of the keptIndex in Config.OutputDir. Its first line is the saved index. Each further line is a

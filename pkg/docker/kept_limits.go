@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/pkg/docker/internal/logfiles"
-	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // The limits of the kept output. docs/reference/scheduling.md states them.

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/docker/freezer"
 	"github.com/orch-dev/orch/pkg/docker/internal/dockerd"
-	"github.com/orch-dev/orch/pkg/freezer"
 )
 
 func (c *Config) pauseRecord(id api.TaskID) freezer.Record {

@@ -8,7 +8,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/freezer"
+	"github.com/orch-dev/orch/pkg/docker/freezer"
 )
 
 // addPauses corrects the state of a running application for its pauses. The engine is unaware of pauses, and

@@ -18,7 +18,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/freezer"
+	"github.com/orch-dev/orch/pkg/docker/freezer"
 	"github.com/orch-dev/orch/tests/need"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/pkg/docker/internal/dockertest"
-	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // After a restart of the engine, both containers of a task run or both have ended. New tasks start, and no shim is left.

@@ -16,7 +16,7 @@ import (
 	"github.com/moby/moby/client/pkg/versions"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
 )
 
 func TestShimGroup(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/moby/moby/api/types/mount"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/tree"
+	"github.com/orch-dev/orch/pkg/base/tree"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/atomicfile"
+	"github.com/orch-dev/orch/pkg/base/atomicfile"
 	"github.com/orch-dev/orch/pkg/docker/internal/dockerd"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/orch-dev/orch/pkg/internal/mounttable"
-	"github.com/orch-dev/orch/pkg/priority"
+	"github.com/orch-dev/orch/pkg/base/mounttable"
+	"github.com/orch-dev/orch/pkg/base/priority"
 )
 
 // Down removes the lab.

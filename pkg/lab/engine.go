@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/pkg/docker/images"
-	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // engine manages the containers and volumes of labs.

@@ -18,9 +18,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/internal/detached"
-	"github.com/orch-dev/orch/pkg/netdev"
-	"github.com/orch-dev/orch/pkg/priority"
+	"github.com/orch-dev/orch/pkg/base/detached"
+	"github.com/orch-dev/orch/pkg/base/priority"
+	"github.com/orch-dev/orch/pkg/net/netdev"
 )
 
 // envLab has the lab's name in the environment of every process of a lab.

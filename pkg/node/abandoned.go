@@ -5,9 +5,9 @@ import (
 	"net/netip"
 	"time"
 
-	"github.com/orch-dev/orch/pkg/dataplane"
-	"github.com/orch-dev/orch/pkg/netdev"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
+	"github.com/orch-dev/orch/pkg/net/dataplane"
+	"github.com/orch-dev/orch/pkg/net/netdev"
 )
 
 // resetAbandoned ends the connections whose socket in a task is gone, until ctx ends. It looks rarely, because

@@ -3,8 +3,8 @@ package node
 import (
 	"path/filepath"
 
-	"github.com/orch-dev/orch/pkg/feature/addresses"
-	"github.com/orch-dev/orch/pkg/feature/addresses/flows"
+	"github.com/orch-dev/orch/pkg/net/addresses"
+	"github.com/orch-dev/orch/pkg/net/addresses/flows"
 )
 
 // Floating addresses take part in the end of the daemon, and in leaving. So the member has their keeper.

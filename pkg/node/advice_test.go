@@ -16,9 +16,9 @@ import (
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/agent"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/control"
-	"github.com/orch-dev/orch/pkg/feature"
-	"github.com/orch-dev/orch/pkg/leader"
+	"github.com/orch-dev/orch/pkg/manager/control"
+	"github.com/orch-dev/orch/pkg/manager/feature"
+	"github.com/orch-dev/orch/pkg/manager/leader"
 	"github.com/orch-dev/orch/pkg/pki"
 	"github.com/orch-dev/orch/pkg/rpc"
 )

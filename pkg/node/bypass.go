@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/firewall"
-	"github.com/orch-dev/orch/pkg/firewall/ruleset"
-	"github.com/orch-dev/orch/pkg/netdev"
-	"github.com/orch-dev/orch/pkg/network"
+	"github.com/orch-dev/orch/pkg/net/firewall"
+	"github.com/orch-dev/orch/pkg/net/netdev"
+	"github.com/orch-dev/orch/pkg/plan/network"
+	"github.com/orch-dev/orch/pkg/plan/ruleset"
 )
 
 // readRulesTimeout is shorter than a manager's wait for a node's answer.

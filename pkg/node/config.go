@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/dataplane"
+	"github.com/orch-dev/orch/pkg/net/dataplane"
 	"github.com/orch-dev/orch/pkg/pki"
 )
 

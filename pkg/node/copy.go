@@ -10,7 +10,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/agent"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/netdev"
+	"github.com/orch-dev/orch/pkg/net/netdev"
 	"github.com/orch-dev/orch/pkg/node/identity"
 	"github.com/orch-dev/orch/pkg/rpc"
 )

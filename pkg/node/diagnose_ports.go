@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/firewall/ruleset"
-	"github.com/orch-dev/orch/pkg/netdev"
-	"github.com/orch-dev/orch/pkg/network"
+	"github.com/orch-dev/orch/pkg/net/netdev"
+	"github.com/orch-dev/orch/pkg/plan/network"
+	"github.com/orch-dev/orch/pkg/plan/ruleset"
 )
 
 // ipv6Facts finds the tasks of this node that may get IPv6 clients, and cannot answer them.

@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/pkg/docker"
-	"github.com/orch-dev/orch/pkg/feature/dockerapi"
-	"github.com/orch-dev/orch/pkg/feature/dockerapi/dialect"
-	"github.com/orch-dev/orch/pkg/feature/dockerapi/holder"
+	"github.com/orch-dev/orch/pkg/dockerapi"
+	"github.com/orch-dev/orch/pkg/dockerapi/dialect"
+	"github.com/orch-dev/orch/pkg/dockerapi/holder"
 	"github.com/orch-dev/orch/pkg/rpc"
-	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // checkEngineSocket refuses an engine's address that is the daemon's own socket.

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
 )
 
 // announceEmptied keeps clients from the tasks that this machine has lost in a reboot. The other nodes see it alive

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/shell"
 	"github.com/orch-dev/orch/pkg/node/expiry"
 	"github.com/orch-dev/orch/pkg/node/recovery"
 	"github.com/orch-dev/orch/pkg/rpc"

@@ -5,29 +5,29 @@ import (
 	"net"
 	"path/filepath"
 
-	"github.com/orch-dev/orch/pkg/feature"
-	"github.com/orch-dev/orch/pkg/feature/addressapi"
-	"github.com/orch-dev/orch/pkg/feature/addresses"
-	"github.com/orch-dev/orch/pkg/feature/addresshooks"
-	"github.com/orch-dev/orch/pkg/feature/backups"
-	"github.com/orch-dev/orch/pkg/feature/builder"
-	"github.com/orch-dev/orch/pkg/feature/deployers"
-	"github.com/orch-dev/orch/pkg/feature/dockerapi"
-	encryptionfeature "github.com/orch-dev/orch/pkg/feature/encryption"
-	"github.com/orch-dev/orch/pkg/feature/frontdoor"
-	"github.com/orch-dev/orch/pkg/feature/imagegc"
-	"github.com/orch-dev/orch/pkg/feature/jobs"
-	"github.com/orch-dev/orch/pkg/feature/judge"
-	"github.com/orch-dev/orch/pkg/feature/mirrors"
-	"github.com/orch-dev/orch/pkg/feature/netrules"
-	"github.com/orch-dev/orch/pkg/feature/notify"
-	"github.com/orch-dev/orch/pkg/feature/outliers"
-	"github.com/orch-dev/orch/pkg/feature/reboots"
-	"github.com/orch-dev/orch/pkg/feature/releases"
-	"github.com/orch-dev/orch/pkg/feature/risks"
-	"github.com/orch-dev/orch/pkg/feature/volumes"
-	"github.com/orch-dev/orch/pkg/feature/webui"
+	"github.com/orch-dev/orch/pkg/dockerapi"
+	"github.com/orch-dev/orch/pkg/frontdoor"
+	"github.com/orch-dev/orch/pkg/manager/feature"
+	"github.com/orch-dev/orch/pkg/net/addresses"
+	"github.com/orch-dev/orch/pkg/net/addresses/addressapi"
+	"github.com/orch-dev/orch/pkg/net/addresses/addresshooks"
+	encryptionfeature "github.com/orch-dev/orch/pkg/net/encryption"
+	"github.com/orch-dev/orch/pkg/net/netrules"
+	"github.com/orch-dev/orch/pkg/net/outliers"
+	"github.com/orch-dev/orch/pkg/operate/notify"
+	"github.com/orch-dev/orch/pkg/operate/reboots"
+	"github.com/orch-dev/orch/pkg/operate/risks"
+	"github.com/orch-dev/orch/pkg/operate/webui"
 	"github.com/orch-dev/orch/pkg/rpc"
+	"github.com/orch-dev/orch/pkg/stacks/builder"
+	"github.com/orch-dev/orch/pkg/stacks/deployers"
+	"github.com/orch-dev/orch/pkg/stacks/errorrate"
+	"github.com/orch-dev/orch/pkg/stacks/imagegc"
+	"github.com/orch-dev/orch/pkg/stacks/jobs"
+	"github.com/orch-dev/orch/pkg/stacks/releases"
+	"github.com/orch-dev/orch/pkg/storage/backups"
+	"github.com/orch-dev/orch/pkg/storage/mirrors"
+	"github.com/orch-dev/orch/pkg/storage/volumes"
 )
 
 // listFeatures returns all features of orch, each with what it needs from this node. A new one is added here.
@@ -54,7 +54,7 @@ func (m *member) listFeatures() feature.List {
 		netrules.New(netrules.Config{Ledger: m.network.calls, Capture: access{m.engine, m.view}.Capture}),
 		encryptionfeature.New(),
 		jobs.New(),
-		judge.New(judge.Config{Responses: m.traffic.responses, Connections: m.network.Connections}),
+		errorrate.New(errorrate.Config{Responses: m.traffic.responses, Connections: m.network.Connections}),
 		outliers.New(m.outliers.Report, m.outliers.Run),
 		addresses.New(m.addresses),
 		addresshooks.New(addresshooks.Config{Addresses: addresses.List, Holders: m.addresses.Holders, Alive: m.alive}),

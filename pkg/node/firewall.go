@@ -11,12 +11,12 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/doctor"
-	"github.com/orch-dev/orch/pkg/firewall"
-	"github.com/orch-dev/orch/pkg/netdev"
+	"github.com/orch-dev/orch/pkg/base/shell"
+	"github.com/orch-dev/orch/pkg/net/firewall"
+	"github.com/orch-dev/orch/pkg/net/netdev"
 	"github.com/orch-dev/orch/pkg/node/identity"
+	"github.com/orch-dev/orch/pkg/plan/doctor"
 )
 
 // maxSenders limits the number of nodes for which packets are tested. Firewalls rarely distinguish

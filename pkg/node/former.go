@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/pkg/docker"
-	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // formerTasks are the containers from before this machine lost its identity without `orch leave`. No task may start

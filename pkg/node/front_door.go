@@ -9,17 +9,17 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/orch-dev/orch/internal/logfilter"
 	"github.com/orch-dev/orch/pkg/agent"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/docker"
-	"github.com/orch-dev/orch/pkg/door"
-	"github.com/orch-dev/orch/pkg/door/accesslog"
-	"github.com/orch-dev/orch/pkg/door/feed"
-	"github.com/orch-dev/orch/pkg/door/keeper"
-	doormetrics "github.com/orch-dev/orch/pkg/door/metrics"
-	"github.com/orch-dev/orch/pkg/feature/frontdoor"
-	"github.com/orch-dev/orch/pkg/feature/outliers"
+	"github.com/orch-dev/orch/pkg/frontdoor"
+	"github.com/orch-dev/orch/pkg/frontdoor/feed"
+	"github.com/orch-dev/orch/pkg/frontdoor/httpproxy"
+	"github.com/orch-dev/orch/pkg/frontdoor/keeper"
+	doormetrics "github.com/orch-dev/orch/pkg/frontdoor/metrics"
+	"github.com/orch-dev/orch/pkg/net/outliers"
+	"github.com/orch-dev/orch/pkg/plan/accesslog"
+	"github.com/orch-dev/orch/pkg/plan/logfilter"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
@@ -63,4 +63,4 @@ func (m managerMetrics) Routes() []api.RouteEntry {
 }
 
 // RunProxy is the program of the front door's containers, which the daemon starts.
-func RunProxy(ctx context.Context, task api.TaskID) error { return door.RunTask(ctx, task) }
+func RunProxy(ctx context.Context, task api.TaskID) error { return httpproxy.RunTask(ctx, task) }

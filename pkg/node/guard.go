@@ -11,10 +11,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/orch-dev/orch/pkg/agent/fence"
+	"github.com/orch-dev/orch/pkg/base/detached"
 	"github.com/orch-dev/orch/pkg/docker"
-	"github.com/orch-dev/orch/pkg/fence"
-	"github.com/orch-dev/orch/pkg/freezer"
-	"github.com/orch-dev/orch/pkg/internal/detached"
+	"github.com/orch-dev/orch/pkg/docker/freezer"
 )
 
 func fenceDir(runDir string) string { return filepath.Join(runDir, "fence") }

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/orch-dev/orch/pkg/feature/dockerapi/holder"
-	"github.com/orch-dev/orch/pkg/nameserver"
+	"github.com/orch-dev/orch/pkg/dockerapi/holder"
+	"github.com/orch-dev/orch/pkg/net/nameserver"
 )
 
 // socketHolder is the command of RunSocketHolder. The path is this version of the program, also after an upgrade.

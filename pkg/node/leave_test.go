@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/seal"
 	"github.com/orch-dev/orch/pkg/node/identity"
-	"github.com/orch-dev/orch/pkg/seal"
 	"github.com/orch-dev/orch/tests/need"
 )
 

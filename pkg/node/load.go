@@ -7,8 +7,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/orch-dev/orch/pkg/agent/usage"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/usage"
 )
 
 func (m *member) openMeter() error {

@@ -10,9 +10,9 @@ import (
 
 	"github.com/orch-dev/orch/consensus"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/control/services"
-	"github.com/orch-dev/orch/pkg/metrics"
-	"github.com/orch-dev/orch/pkg/netdev"
+	"github.com/orch-dev/orch/pkg/manager/control/services"
+	"github.com/orch-dev/orch/pkg/net/netdev"
+	"github.com/orch-dev/orch/pkg/operate/metrics"
 )
 
 func (m *member) serveMetrics() error {

@@ -7,19 +7,19 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/docker"
-	"github.com/orch-dev/orch/pkg/feature/mirrors"
-	"github.com/orch-dev/orch/pkg/mirror"
+	"github.com/orch-dev/orch/pkg/plan/volume"
 	"github.com/orch-dev/orch/pkg/rpc"
-	"github.com/orch-dev/orch/pkg/volume"
+	"github.com/orch-dev/orch/pkg/storage/mirrors"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 )
 
 // RunMirror runs the data path of one copy of a mirrored volume, in a process that outlives the daemon.
-func RunMirror(ctx context.Context, dir string) error { return mirror.Run(ctx, dir) }
+func RunMirror(ctx context.Context, dir string) error { return blockdev.Run(ctx, dir) }
 
-func (c *Config) mirrorHost() *mirror.Host {
-	host := &mirror.Host{
+func (c *Config) mirrorHost() *blockdev.Host {
+	host := &blockdev.Host{
 		StateDir: filepath.Join(c.StateDir, "mirrors"), RunDir: filepath.Join(c.RunDir, "mirrors"),
-		Command: []string{"/proc/self/exe", "run-mirror"}, Patience: mirror.DefaultPatience,
+		Command: []string{"/proc/self/exe", "run-mirror"}, Patience: blockdev.DefaultPatience,
 	}
 	// systemd sets the variable for its services. The nodes of a lab have namespaces that a unit would leave.
 	if program, err := os.Executable(); err == nil && os.Getenv("INVOCATION_ID") != "" && os.Getenv("ORCH_LAB") == "" {

@@ -14,13 +14,13 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/dataplane"
-	"github.com/orch-dev/orch/pkg/dns"
-	"github.com/orch-dev/orch/pkg/feature/netrules"
-	"github.com/orch-dev/orch/pkg/nameserver"
-	"github.com/orch-dev/orch/pkg/netdev"
+	"github.com/orch-dev/orch/pkg/net/dataplane"
+	"github.com/orch-dev/orch/pkg/net/nameserver"
+	"github.com/orch-dev/orch/pkg/net/nameserver/dns"
+	"github.com/orch-dev/orch/pkg/net/netdev"
+	"github.com/orch-dev/orch/pkg/net/netrules"
+	"github.com/orch-dev/orch/pkg/net/wireguard"
 	"github.com/orch-dev/orch/pkg/node/identity"
-	"github.com/orch-dev/orch/pkg/wireguard"
 )
 
 // nodeNetwork is a member's network: data plane, interfaces, tunnels and name server.

@@ -4,9 +4,9 @@ import (
 	"cmp"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/dataplane"
-	"github.com/orch-dev/orch/pkg/feature/outliers"
-	"github.com/orch-dev/orch/pkg/outlier"
+	"github.com/orch-dev/orch/pkg/net/dataplane"
+	"github.com/orch-dev/orch/pkg/net/outliers"
+	"github.com/orch-dev/orch/pkg/plan/outlier"
 )
 
 func (m *member) newOutlierWatch() *outliers.Watch {

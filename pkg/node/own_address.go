@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/netdev"
+	"github.com/orch-dev/orch/pkg/base/wait"
+	"github.com/orch-dev/orch/pkg/net/netdev"
 	"github.com/orch-dev/orch/pkg/node/identity"
-	"github.com/orch-dev/orch/pkg/wait"
 )
 
 const (

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/pkg/node/identity"
 	"github.com/orch-dev/orch/pkg/rpc"
-	"github.com/orch-dev/orch/pkg/wait"
 )
 
 func TestObstacle(t *testing.T) {

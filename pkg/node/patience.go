@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/pkg/docker"
-	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // A short deadline covers only the silence of another machine or program. A node's own work takes thirty times as long on

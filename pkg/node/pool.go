@@ -8,10 +8,10 @@ import (
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/dns"
 	"github.com/orch-dev/orch/pkg/docker"
-	"github.com/orch-dev/orch/pkg/ipam"
-	"github.com/orch-dev/orch/pkg/netdev"
+	"github.com/orch-dev/orch/pkg/net/nameserver/dns"
+	"github.com/orch-dev/orch/pkg/net/netdev"
+	"github.com/orch-dev/orch/pkg/plan/ipam"
 )
 
 // choosePool returns a pool for a new cluster that neither this node nor its Docker Engine uses, nor if

@@ -9,8 +9,8 @@ import (
 
 	"github.com/orch-dev/orch/pkg/agent"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/netdev"
-	"github.com/orch-dev/orch/pkg/network"
+	"github.com/orch-dev/orch/pkg/net/netdev"
+	"github.com/orch-dev/orch/pkg/plan/network"
 )
 
 // portKeeper shares the node's ports between the data plane and the node's programs: whoever has a port first keeps it.

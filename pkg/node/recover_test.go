@@ -9,7 +9,7 @@ import (
 
 	"github.com/orch-dev/orch/consensus"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/leader"
+	"github.com/orch-dev/orch/pkg/manager/leader"
 	"github.com/orch-dev/orch/pkg/node/identity"
 	"github.com/orch-dev/orch/tests/released"
 )

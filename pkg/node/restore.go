@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/backups"
 	"github.com/orch-dev/orch/pkg/node/identity"
 	"github.com/orch-dev/orch/pkg/node/recovery"
+	"github.com/orch-dev/orch/pkg/storage/backups"
 )
 
 // Restore makes this node the only manager of the cluster in a backup. It changes nothing

@@ -33,12 +33,12 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/priority"
 	"github.com/orch-dev/orch/pkg/docker"
-	"github.com/orch-dev/orch/pkg/internal/audit"
+	"github.com/orch-dev/orch/pkg/manager/audit"
+	"github.com/orch-dev/orch/pkg/net/sysctl"
 	"github.com/orch-dev/orch/pkg/node/identity"
-	"github.com/orch-dev/orch/pkg/priority"
 	"github.com/orch-dev/orch/pkg/rpc"
-	"github.com/orch-dev/orch/pkg/sysctl"
 )
 
 var errStopped = errors.New("the daemon was told to stop")

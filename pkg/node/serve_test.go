@@ -13,12 +13,12 @@ import (
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/agent"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/addresses"
-	"github.com/orch-dev/orch/pkg/feature/addresses/flows"
-	"github.com/orch-dev/orch/pkg/feature/backups/work"
-	"github.com/orch-dev/orch/pkg/leader"
+	"github.com/orch-dev/orch/pkg/manager/leader"
+	"github.com/orch-dev/orch/pkg/net/addresses"
+	"github.com/orch-dev/orch/pkg/net/addresses/flows"
 	"github.com/orch-dev/orch/pkg/pki"
 	"github.com/orch-dev/orch/pkg/rpc"
+	"github.com/orch-dev/orch/pkg/storage/backups/work"
 )
 
 // A node answers the procedures in the table, and no others.

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orch-dev/orch/pkg/feature/reboots"
+	"github.com/orch-dev/orch/pkg/operate/reboots"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 

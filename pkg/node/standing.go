@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
 )
 
 // standing tells rpc.Security what the node knows of the cluster, so that the certificates of former members and of

@@ -9,10 +9,10 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/seal"
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/pkg/node/identity"
 	"github.com/orch-dev/orch/pkg/node/recovery"
-	"github.com/orch-dev/orch/pkg/seal"
-	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // A node is in one of six states. The functions below are the only transitions:

@@ -20,11 +20,11 @@ import (
 	"github.com/orch-dev/orch/consensus"
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/backup"
-	"github.com/orch-dev/orch/pkg/feature/backups"
-	"github.com/orch-dev/orch/pkg/leader"
+	"github.com/orch-dev/orch/pkg/base/seal"
+	"github.com/orch-dev/orch/pkg/manager/leader"
+	"github.com/orch-dev/orch/pkg/manager/statefile"
 	"github.com/orch-dev/orch/pkg/pki"
-	"github.com/orch-dev/orch/pkg/seal"
+	"github.com/orch-dev/orch/pkg/storage/backups"
 	"github.com/orch-dev/orch/tests/released"
 	"github.com/orch-dev/orch/tests/stores"
 )
@@ -113,7 +113,7 @@ func TestReleasedBackup(t *testing.T) {
 				t.Fatal(err)
 			}
 			saved := store.New()
-			if _, err := backup.Read(f, key, rand.Reader, saved.Restore); err != nil {
+			if _, err := statefile.Read(f, key, rand.Reader, saved.Restore); err != nil {
 				t.Fatal(err)
 			}
 			if diff := cmp.Diff(released.Objects(t, name), saved.Snapshot(), asStored); diff != "" {

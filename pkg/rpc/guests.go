@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/pkg/pki"
-	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // Guests are peers without a certificate of the cluster. Their handshake has to end within

@@ -11,7 +11,7 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
 )
 
 const (

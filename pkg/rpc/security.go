@@ -14,8 +14,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/orch-dev/orch/internal/label"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/label"
 	"github.com/orch-dev/orch/pkg/pki"
 )
 

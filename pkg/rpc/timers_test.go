@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/pkg/pki"
-	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // The tests of the server's timers run under synctest, whose clock needs connections in memory.

@@ -11,7 +11,7 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/dataplane"
+	"github.com/orch-dev/orch/pkg/net/dataplane"
 )
 
 // network connects a fabric's nodes. Paths with the same network share a fabric.

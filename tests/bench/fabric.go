@@ -14,7 +14,7 @@ import (
 	"syscall"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/netdev"
+	"github.com/orch-dev/orch/pkg/net/netdev"
 )
 
 // A fabric has a switch, the nodes n1..n3, a client, and one workload behind each node.

@@ -12,7 +12,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/orch-dev/orch/pkg/netdev"
+	"github.com/orch-dev/orch/pkg/net/netdev"
 )
 
 // netnsDir is the directory of iproute2's named network namespaces.

@@ -55,7 +55,7 @@ func comparedObjects(ctx context.Context, opt options) ([]string, error) {
 		return opt.against, nil
 	}
 	root, err := programs.Root(ctx)
-	return []string{filepath.Join(root, "pkg/dataplane/testdata/released-"+released.Last+".o")}, err
+	return []string{filepath.Join(root, "pkg/net/dataplane/testdata/released-"+released.Last+".o")}, err
 }
 
 // objectName returns the commit of a release's object, or else the file's name.

@@ -17,8 +17,8 @@ import (
 
 	"github.com/orch-dev/orch/bpf"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/dataplane"
-	"github.com/orch-dev/orch/pkg/netdev"
+	"github.com/orch-dev/orch/pkg/net/dataplane"
+	"github.com/orch-dev/orch/pkg/net/netdev"
 )
 
 // nodeCommand is the first argument of a process that runs a node's data plane. The second

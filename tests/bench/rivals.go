@@ -11,8 +11,8 @@ import (
 	"github.com/safchain/ethtool"
 	"golang.org/x/sys/unix"
 
-	"github.com/orch-dev/orch/pkg/dataplane"
-	"github.com/orch-dev/orch/pkg/netdev"
+	"github.com/orch-dev/orch/pkg/net/dataplane"
+	"github.com/orch-dev/orch/pkg/net/netdev"
 	"github.com/orch-dev/orch/tests/bench/thread"
 )
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/change"
-	"github.com/orch-dev/orch/pkg/find"
-	"github.com/orch-dev/orch/pkg/risk"
+	"github.com/orch-dev/orch/pkg/plan/change"
+	"github.com/orch-dev/orch/pkg/plan/find"
+	"github.com/orch-dev/orch/pkg/plan/risk"
 )
 
 // forecast answers with the real forecast for a cluster of three managers, which has s.fragile services. Each has

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature"
-	"github.com/orch-dev/orch/pkg/feature/frontdoor"
+	"github.com/orch-dev/orch/pkg/frontdoor"
+	"github.com/orch-dev/orch/pkg/manager/feature"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 

@@ -16,12 +16,12 @@ import (
 	"github.com/orch-dev/orch/consensus"
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/control"
-	"github.com/orch-dev/orch/pkg/feature"
-	"github.com/orch-dev/orch/pkg/leader"
+	"github.com/orch-dev/orch/pkg/base/seal"
+	"github.com/orch-dev/orch/pkg/manager/control"
+	"github.com/orch-dev/orch/pkg/manager/feature"
+	"github.com/orch-dev/orch/pkg/manager/leader"
+	"github.com/orch-dev/orch/pkg/operate/webui/webpages"
 	"github.com/orch-dev/orch/pkg/rpc"
-	"github.com/orch-dev/orch/pkg/seal"
-	"github.com/orch-dev/orch/pkg/ui"
 )
 
 // site is a real manager with a real log, and its page.
@@ -32,7 +32,7 @@ type site struct {
 	mux           *rpc.Mux    // of the manager's socket
 	client        *rpc.Client // of that socket
 	address, link string
-	session       *ui.Loopback
+	session       *webpages.Loopback
 	closePage     func()
 	stopRaft      func() error
 	running       sync.WaitGroup
@@ -80,7 +80,7 @@ func (s *site) serve(t *testing.T) {
 		return err
 	})
 	s.client = rpc.NewLocalClient(socket)
-	s.session = ui.NewLoopback(ui.Visitor{Name: "ada", Role: api.UserAdmin})
+	s.session = webpages.NewLoopback(webpages.Visitor{Name: "ada", Role: api.UserAdmin})
 	s.address = "http://127.0.0.1:0"
 	s.openPage(t)
 	s.link = s.address + "/#code=" + s.session.Code
@@ -94,7 +94,7 @@ func (s *site) openPage(t *testing.T) {
 	s.address = "http://" + l.Addr().String()
 	ctx, cancel := context.WithCancel(s.ctx)
 	s.closePage = cancel
-	page := &ui.Server{Client: s.client, Sessions: s.session, Name: "simulated", Log: s.manager.Log}
+	page := &webpages.Server{Client: s.client, Sessions: s.session, Name: "simulated", Log: s.manager.Log}
 	s.running.Go(func() { _ = page.Serve(ctx, l) })
 }
 

@@ -8,18 +8,18 @@ import (
 
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/change"
-	"github.com/orch-dev/orch/pkg/feature"
-	"github.com/orch-dev/orch/pkg/feature/addresshooks"
-	"github.com/orch-dev/orch/pkg/feature/backups"
-	"github.com/orch-dev/orch/pkg/feature/frontdoor"
-	"github.com/orch-dev/orch/pkg/feature/jobs"
-	"github.com/orch-dev/orch/pkg/feature/judge"
-	"github.com/orch-dev/orch/pkg/feature/mirrors"
-	"github.com/orch-dev/orch/pkg/feature/netrules"
-	"github.com/orch-dev/orch/pkg/feature/releases"
-	"github.com/orch-dev/orch/pkg/feature/volumes"
-	"github.com/orch-dev/orch/pkg/network"
+	"github.com/orch-dev/orch/pkg/frontdoor"
+	"github.com/orch-dev/orch/pkg/manager/feature"
+	"github.com/orch-dev/orch/pkg/net/addresses/addresshooks"
+	"github.com/orch-dev/orch/pkg/net/netrules"
+	"github.com/orch-dev/orch/pkg/plan/change"
+	"github.com/orch-dev/orch/pkg/plan/network"
+	"github.com/orch-dev/orch/pkg/stacks/errorrate"
+	"github.com/orch-dev/orch/pkg/stacks/jobs"
+	"github.com/orch-dev/orch/pkg/stacks/releases"
+	"github.com/orch-dev/orch/pkg/storage/backups"
+	"github.com/orch-dev/orch/pkg/storage/mirrors"
+	"github.com/orch-dev/orch/pkg/storage/volumes"
 )
 
 // cluster is the state of up to three managers, with the real planners. No node runs, so none answers a survey: there is no
@@ -32,7 +32,7 @@ type cluster struct {
 func newCluster(subnet netip.Addr, nodes int) *cluster {
 	features := feature.List{ // those of pkg/node/features.go that judge a deploy, in their order
 		volumes.New(volumes.Config{}), mirrors.New(nil), backups.New(backups.Config{}), frontdoor.New(frontdoor.Config{}),
-		netrules.New(netrules.Config{}), jobs.New(), judge.New(judge.Config{}), addresshooks.New(addresshooks.Config{}), releases.New(),
+		netrules.New(netrules.Config{}), jobs.New(), errorrate.New(errorrate.Config{}), addresshooks.New(addresshooks.Config{}), releases.New(),
 	}
 	ids := 0
 	newID := func() string {
@@ -60,7 +60,7 @@ func newCluster(subnet netip.Addr, nodes int) *cluster {
 
 func (c *cluster) commit(changes ...api.Change) { c.in.Snapshot = store.After(c.in.Snapshot, changes) }
 
-// storeRecords are those of pkg/feature/backups. A plan only asks whether a store exists.
+// storeRecords are those of pkg/storage/backups. A plan only asks whether a store exists.
 var storeRecords = api.RecordKind[struct{}]{Name: "backup store"}
 
 // provide creates what a user creates before the first deploy: external networks, secrets and configs, and the store

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/compose"
+	"github.com/orch-dev/orch/pkg/plan/change"
 )
 
 // questions are the lapses that a user must accept to deploy a file.

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/compose"
-	"github.com/orch-dev/orch/pkg/home"
+	"github.com/orch-dev/orch/pkg/plan/change"
+	"github.com/orch-dev/orch/pkg/plan/home"
 )
 
 // threeNodes counts the files that plan unchanged on three nodes, of those that do on one.

@@ -18,10 +18,10 @@ import (
 
 // homonyms has, by file, the strings that equal the name of a map or a program, but mean something else.
 var homonyms = map[string][]string{
-	"pkg/dataplane/attach.go":        {`"uplink_xdp"`, `"uplink_tc"`},              // purposes of attachments
-	"pkg/dataplane/fill.go":          {`"endpoints"`, `"frontends"`, `"backends"`}, // labels of a metric
-	"pkg/dataplane/inspect_drops.go": {`"blocked"`},                                // a verdict
-	"pkg/dataplane/inspect_trace.go": {`"waiting"`},                                // a verdict
+	"pkg/net/dataplane/attach.go":        {`"uplink_xdp"`, `"uplink_tc"`},              // purposes of attachments
+	"pkg/net/dataplane/fill.go":          {`"endpoints"`, `"frontends"`, `"backends"`}, // labels of a metric
+	"pkg/net/dataplane/inspect_drops.go": {`"blocked"`},                                // a verdict
+	"pkg/net/dataplane/inspect_trace.go": {`"waiting"`},                                // a verdict
 }
 
 // The product names eBPF maps, programs and variables by the constants of package bpf. So the compiler finds each

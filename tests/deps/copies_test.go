@@ -24,14 +24,14 @@ const (
 
 // movers are the files that rename something else than a file that they have just written.
 var movers = []string{
-	"consensus/reseal.go", "pkg/history/events.go", "pkg/docker/volumes_adopt.go",
+	"consensus/reseal.go", "pkg/manager/history/events.go", "pkg/docker/volumes_adopt.go",
 	"pkg/docker/images/copied_tags.go", "pkg/docker/images/export.go", "pkg/docker/images/import.go", "pkg/docker/internal/logfiles/logfiles.go",
-	"pkg/feature/mirrors/plain.go", "pkg/mirror/image.go", "pkg/mirror/previous.go",
+	"pkg/storage/mirrors/plain.go", "pkg/storage/mirrors/blockdev/image.go", "pkg/storage/mirrors/blockdev/previous.go",
 }
 
 // The product has one way to wait, and one way to replace a file.
 func TestNoCopies(t *testing.T) {
-	exempt := regexp.MustCompile(`^(pkg/wait|pkg/atomicfile|tests|examples)(/|$)`)
+	exempt := regexp.MustCompile(`^(pkg/base/wait|pkg/base/atomicfile|tests|examples)(/|$)`)
 	for _, p := range packages(t) {
 		if exempt.MatchString(p.name()) {
 			continue

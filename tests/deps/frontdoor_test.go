@@ -13,7 +13,7 @@ const maxDoorFiles = 45
 
 var (
 	// doorPackages matches the front door's own packages, and the tests.
-	doorPackages = regexp.MustCompile(`^(pkg/door|pkg/acme|pkg/compose/proxylabels|pkg/feature/frontdoor|tests)(/|$)`)
+	doorPackages = regexp.MustCompile(`^(pkg/frontdoor/httpproxy|pkg/frontdoor/acme|pkg/compose/internal/proxylabels|pkg/frontdoor|tests)(/|$)`)
 	// namesDoor matches the front door, its routes, its compose key, and the fields named HTTP. Comments count.
 	namesDoor = regexp.MustCompile(`(?i:door|HTTPRoute|x-orch\.http)|\.HTTP\b`)
 )
@@ -36,7 +36,7 @@ func TestFrontDoorStaysInItsPackages(t *testing.T) {
 		}
 	}
 	if len(files) > maxDoorFiles {
-		t.Errorf("%d files outside the front door's packages name it, and the limit is %d: move its logic to pkg/door or pkg/feature/frontdoor\n%s",
+		t.Errorf("%d files outside the front door's packages name it, and the limit is %d: move its logic to pkg/frontdoor/httpproxy or pkg/frontdoor\n%s",
 			len(files), maxDoorFiles, strings.Join(files, "\n"))
 	}
 }

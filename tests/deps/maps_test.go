@@ -49,7 +49,7 @@ func folders(t *testing.T, parents ...string) []string {
 
 func TestMapsHaveEveryFolder(t *testing.T) {
 	for page, want := range map[string][]string{
-		"pkg/README.md":   append(folders(t, "pkg", "pkg/feature", "pkg/internal", "internal", "cmd"), "bpf", "consensus", "loadbalancer"),
+		"pkg/README.md":   append(folders(t, "pkg", "pkg/manager/feature", "pkg/internal", "internal", "cmd"), "bpf", "consensus", "loadbalancer"),
 		"tests/README.md": folders(t, "tests"),
 	} {
 		var got []string
@@ -73,8 +73,8 @@ func TestMapNamesThePlanners(t *testing.T) {
 		if pure := rules[name].pure; pure != (kind == "planner") {
 			t.Errorf("pkg/README.md gives %s the kind %q, but its rule has pure: %t", name, kind, pure)
 		}
-		if isFeature := strings.HasPrefix(name, "pkg/feature/"); isFeature != (kind == "feature") {
-			t.Errorf("pkg/README.md gives %s the kind %q; the features are the packages below pkg/feature", name, kind)
+		if isFeature := strings.HasPrefix(name, "pkg/manager/feature/"); isFeature != (kind == "feature") {
+			t.Errorf("pkg/README.md gives %s the kind %q; the features are the packages below pkg/manager/feature", name, kind)
 		}
 	}
 }

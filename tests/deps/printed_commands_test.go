@@ -21,7 +21,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// confined lists the types and fields whose values need no quotes. TestValidNamesNeedNoQuotes in internal/shell shows that for
+// confined lists the types and fields whose values need no quotes. TestValidNamesNeedNoQuotes in pkg/base/shell shows that for
 // the names. IDs are made by orch, or pass api.IsID.
 var confined = []string{
 	"api.Node.Hostname", "api.ServiceSpec.Name", "api.Service.Stack", "api.Task.ServiceName", "api.User.Name", "api.VolumeImport.Stack",
@@ -32,10 +32,10 @@ var confined = []string{
 // parts lists, by file, the values that are made of numbers, or of words that have their quotes already.
 var parts = map[string][]string{
 	"cmd/orch/internal/setup/firewall.go":      {"peer", "ports", "p.protocol", "rule", `strings.Join(rich, " \\\n")`},
-	"pkg/doctor/firewall.go":                   {`strings.Join(list, ", ")`},
-	"pkg/feature/backups/advice.go":            {"c.fromFlag(one)", "command", "restore"},
-	"pkg/feature/backups/advice_lost.go":       {"w.command", "flags"},
-	"pkg/feature/backups/no_files_refusals.go": {"c.fromFlag(one)"},
+	"pkg/plan/doctor/firewall.go":              {`strings.Join(list, ", ")`},
+	"pkg/storage/backups/advice.go":            {"c.fromFlag(one)", "command", "restore"},
+	"pkg/storage/backups/advice_lost.go":       {"w.command", "flags"},
+	"pkg/storage/backups/no_files_refusals.go": {"c.fromFlag(one)"},
 }
 
 // A value in a printed command passes package shell, unless it is a number or confined. The check reads formats and sums
@@ -64,7 +64,7 @@ func TestPrintedCommandsAreQuoted(t *testing.T) {
 
 // The check itself, on each way to make a command, and on texts that are none.
 func TestUnquotedValuesAreFound(t *testing.T) {
-	const source = "package p\n" + `import ("fmt"; "github.com/orch-dev/orch/internal/shell"; "github.com/orch-dev/orch/pkg/api")
+	const source = "package p\n" + `import ("fmt"; "github.com/orch-dev/orch/pkg/base/shell"; "github.com/orch-dev/orch/pkg/api")
 func f(a, b, c, d, e, prose string, n *api.Node, net api.NetworkSpec) {
 	_ = "see ~orch why " + a + "~ about " + prose
 	_ = fmt.Errorf("%s: run ~docker stop %[3]q~, %[2]s", prose, prose, b)
@@ -97,7 +97,7 @@ func parse(t *testing.T, files *token.FileSet, name string, source any) *ast.Fil
 // compiledPackages imports the program's packages from the build cache.
 func compiledPackages(t *testing.T, files *token.FileSet) types.Importer {
 	t.Helper()
-	list := exec.CommandContext(t.Context(), "go", "list", "-deps", "-export", "-f", "{{.ImportPath}} {{.Export}}", "./cmd/...", "./pkg/...", "./internal/...", "./consensus/...")
+	list := exec.CommandContext(t.Context(), "go", "list", "-deps", "-export", "-f", "{{.ImportPath}} {{.Export}}", "./cmd/...", "./pkg/...", "./consensus/...")
 	list.Dir = filepath.Join("..", "..")
 	out, err := list.Output()
 	if err != nil {

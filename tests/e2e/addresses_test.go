@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/addresses/election"
 	"github.com/orch-dev/orch/pkg/lab"
+	"github.com/orch-dev/orch/pkg/plan/addressholder"
 	"github.com/orch-dev/orch/tests/need"
 )
 
@@ -238,10 +238,10 @@ func (c addressLab) restartWithoutQuorum(t *testing.T) {
 			return nil
 		}
 	}
-	grace := int(election.RestartGrace.Seconds())
+	grace := int(addressholder.RestartGrace.Seconds())
 	await(t, patience, "the address outlasts a normal lifetime", lifetime(func(left int) bool { return left < grace }))
 	mustDo(t, c.Start(t.Context(), "n2"))
-	await(t, patience, "the new daemon renews the address", lifetime(func(left int) bool { return left <= int(election.Lifetime.Seconds()) }))
+	await(t, patience, "the new daemon renews the address", lifetime(func(left int) bool { return left <= int(addressholder.Lifetime.Seconds()) }))
 	mustDo(t, c.Start(t.Context(), "n1"))
 	for i, e := range c.allEligible(t) {
 		if e.Holders[0] != "n2" || !e.Since.Equal(before[i].Since) {

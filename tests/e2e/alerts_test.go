@@ -23,7 +23,7 @@ import (
 )
 
 // TestAlerts runs Prometheus with the packaged files on a lab. Faults add up, and each adds only its
-// own alerts. pkg/metrics tests all rules on made-up series.
+// own alerts. pkg/operate/metrics tests all rules on made-up series.
 func TestAlerts(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, lab.Options{Nodes: 4, Datapath: lab.DatapathTC})

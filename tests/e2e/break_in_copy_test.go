@@ -29,11 +29,11 @@ import (
 
 	"github.com/orch-dev/orch/consensus"
 	"github.com/orch-dev/orch/consensus/store"
-	"github.com/orch-dev/orch/pkg/acme/certs"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/lab"
 	nodeid "github.com/orch-dev/orch/pkg/node/identity"
 	"github.com/orch-dev/orch/pkg/pki"
+	"github.com/orch-dev/orch/pkg/plan/certs"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/tests/pebble"
 )

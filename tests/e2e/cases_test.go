@@ -20,12 +20,12 @@ import (
 //
 //	names given twice     TestGivenTwice of pkg/compose
 //	optional variables    TestMessages of pkg/compose, with testdata/warned/unset.yaml
-//	anonymous volumes     testVolume, and volumes_anonymous_test.go of pkg/docker, anonymous_test.go of pkg/scheduler and pkg/control
+//	anonymous volumes     testVolume, and volumes_anonymous_test.go of pkg/docker, anonymous_test.go of pkg/plan/scheduler and pkg/manager/control
 //	deploy after rollback TestStackWatch of cmd/orch/internal/converge
-//	crash after a moment  TestStackWatch of cmd/orch/internal/converge, TestStatus of pkg/control
-//	logging driver none   TestPlanFilters of pkg/scheduler
-//	resolver 127.0.0.11   TestNameServer of pkg/netdev
-//	volume options        TestDiffers of pkg/control
+//	crash after a moment  TestStackWatch of cmd/orch/internal/converge, TestStatus of pkg/manager/control
+//	logging driver none   TestPlanFilters of pkg/plan/scheduler
+//	resolver 127.0.0.11   TestNameServer of pkg/net/netdev
+//	volume options        TestDiffers of pkg/manager/control
 type userCase struct {
 	name string
 	run  func(*testing.T, *desk)

@@ -219,7 +219,7 @@ func (o outage) allowances(settled time.Time) []allowance {
 // whileTasksStop returns what the manual allows during an outage if the round stops tasks of the site.
 func (o outage) whileTasksStop() allowance {
 	const page = " (scheduling.md, Ready and stopping)"
-	const awaited = 2 * time.Second // ackWindow in pkg/leader
+	const awaited = 2 * time.Second // ackWindow in pkg/manager/leader
 	switch o.harm {
 	case lossy:
 		slow := func(r dayRequest) bool { return r.took > dayGrace }

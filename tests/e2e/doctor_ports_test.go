@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/orch-dev/orch/pkg/doctor"
 	"github.com/orch-dev/orch/pkg/lab"
+	"github.com/orch-dev/orch/pkg/plan/doctor"
 )
 
 // TestDoctorOnPorts has a lab of its own, because a node loses its IPv6 addresses.

@@ -17,7 +17,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/doctor"
+	"github.com/orch-dev/orch/pkg/plan/doctor"
 )
 
 func init() {

@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/doctor"
 	"github.com/orch-dev/orch/pkg/lab"
+	"github.com/orch-dev/orch/pkg/plan/doctor"
 )
 
 // testDirectReturn deploys a service whose replies go directly to clients. Then the switch

@@ -15,7 +15,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/lab"
-	"github.com/orch-dev/orch/pkg/mirror"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 	"github.com/orch-dev/orch/tests/stores"
 )
 
@@ -77,8 +77,8 @@ func TestElections(t *testing.T) {
 	resume := func(_ context.Context, node string) error { return e.Resume(node) }
 	faults := []followFault{{name: "killed", begin: e.KillDaemon, end: e.Start}, {name: "paused", begin: pause, end: resume}, {name: "cut off", begin: e.splitOff, end: e.rejoin}}
 	for _, row := range electionRows {
-		if row.mirrors && mirror.Lacks() != "" {
-			t.Logf("orch %s is left out: mirrored volumes need %s", row.command, mirror.Lacks())
+		if row.mirrors && blockdev.Lacks() != "" {
+			t.Logf("orch %s is left out: mirrored volumes need %s", row.command, blockdev.Lacks())
 			continue
 		}
 		if row.before != "" {

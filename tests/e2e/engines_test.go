@@ -14,8 +14,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/moby/moby/client"
 
-	"github.com/orch-dev/orch/pkg/doctor"
 	"github.com/orch-dev/orch/pkg/lab"
+	"github.com/orch-dev/orch/pkg/plan/doctor"
 )
 
 // One command deploys from source to a cluster without a registry: the local engine builds

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/doctor"
 	"github.com/orch-dev/orch/pkg/lab"
 	nodeidentity "github.com/orch-dev/orch/pkg/node/identity"
+	"github.com/orch-dev/orch/pkg/plan/doctor"
 )
 
 // A cluster that was off until its certificates expired comes back by itself. A worker that was removed stays

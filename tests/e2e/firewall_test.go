@@ -3,12 +3,11 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"testing"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/doctor"
 	"github.com/orch-dev/orch/pkg/pki"
+	"github.com/orch-dev/orch/pkg/plan/doctor"
 )
 
 // testFirewalls lets a node join through a manager whose firewall is closed, and then with a closed
@@ -30,7 +29,7 @@ func testFirewalls(t *testing.T, c *cluster) {
 	says(t, fmt.Sprint(err), []string{"no answer on port 2377/tcp", "`ufw allow 2377/tcp`", "`orch doctor` names the rule"})
 	open()
 
-	open = c.firewall(t, node, "iptables-restore", filepath.Join("..", "..", "pkg", "firewall", "testdata", "ufw.iptables"))
+	open = c.firewall(t, node, "iptables-restore", "../../pkg/net/firewall/testdata/ufw.iptables")
 	out, err := c.given(t, node, "", "join", token.String())
 	if err != nil {
 		t.Fatalf("join: %v\n%s", err, out)

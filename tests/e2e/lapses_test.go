@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orch-dev/orch/pkg/feature/notify/news"
 	"github.com/orch-dev/orch/pkg/lab"
+	"github.com/orch-dev/orch/pkg/plan/news"
 )
 
 // TestLapses takes a database through deploys that end its protection, as a pipeline and a webhook see them.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/pkg/lab"
-	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // machines gives the nodes of a lab what `orch cluster reboot` and a daemon's shutdown need: ssh, systemctl and a

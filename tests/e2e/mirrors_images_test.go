@@ -14,8 +14,8 @@ import (
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/client"
 
-	"github.com/orch-dev/orch/pkg/doctor"
 	"github.com/orch-dev/orch/pkg/lab"
+	"github.com/orch-dev/orch/pkg/plan/doctor"
 )
 
 // privateRegistry wants a password. It has the same address in the network namespace of each engine.

@@ -16,7 +16,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/lab"
-	"github.com/orch-dev/orch/pkg/mirror"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 	"github.com/orch-dev/orch/tests/need"
 	"github.com/orch-dev/orch/tests/oddtree"
 )
@@ -44,7 +44,7 @@ func newMirrored(t *testing.T, options lab.Options) *mirrored {
 
 func needMirrors(t *testing.T) {
 	t.Helper()
-	lacks := mirror.Lacks()
+	lacks := blockdev.Lacks()
 	if strings.HasPrefix(lacks, "Linux") {
 		t.Skip("mirrored volumes need " + lacks)
 	}
@@ -442,7 +442,7 @@ func (m *mirrored) images(node string) string { return filepath.Join(m.find(node
 
 func (m *mirrored) note(t *testing.T, node string) api.MirrorCopy {
 	t.Helper()
-	note, err := (&mirror.Host{StateDir: m.images(node)}).Volume(firstVolume).Note()
+	note, err := (&blockdev.Host{StateDir: m.images(node)}).Volume(firstVolume).Note()
 	mustDo(t, err)
 	return note
 }

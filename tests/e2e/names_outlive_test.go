@@ -15,8 +15,8 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/pkg/lab"
-	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // TestNamesOutlive has a task with a reach on the worker n2. Its names resolve whatever happens to the daemon.

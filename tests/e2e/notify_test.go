@@ -13,9 +13,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/notify/news"
-	"github.com/orch-dev/orch/pkg/feature/notify/send"
 	"github.com/orch-dev/orch/pkg/lab"
+	"github.com/orch-dev/orch/pkg/operate/notify/send"
+	"github.com/orch-dev/orch/pkg/plan/news"
 )
 
 const hookSecret = "T0-secret-of-the-hook"

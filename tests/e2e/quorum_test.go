@@ -9,7 +9,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/doctor"
+	"github.com/orch-dev/orch/pkg/plan/doctor"
 )
 
 // testWithoutQuorum powers off two of three managers, and then the third, which returns alone.

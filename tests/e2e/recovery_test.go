@@ -22,8 +22,8 @@ import (
 	"github.com/orch-dev/orch/consensus"
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/seal"
 	"github.com/orch-dev/orch/pkg/lab"
-	"github.com/orch-dev/orch/pkg/seal"
 )
 
 const (

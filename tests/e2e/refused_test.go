@@ -11,8 +11,8 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/lab"
+	"github.com/orch-dev/orch/pkg/net/wireguard"
 	"github.com/orch-dev/orch/pkg/pki"
-	"github.com/orch-dev/orch/pkg/wireguard"
 )
 
 // refusal is a command that must fail with an error that contains all these texts.

@@ -7,10 +7,10 @@ import (
 	"testing"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/reboots"
 	"github.com/orch-dev/orch/pkg/lab"
+	"github.com/orch-dev/orch/pkg/operate/reboots"
 	"github.com/orch-dev/orch/pkg/pki"
-	"github.com/orch-dev/orch/pkg/reboot"
+	"github.com/orch-dev/orch/pkg/plan/reboot"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 

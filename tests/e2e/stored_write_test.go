@@ -17,10 +17,10 @@ import (
 
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/backup"
-	"github.com/orch-dev/orch/pkg/feature/backups"
+	"github.com/orch-dev/orch/pkg/base/seal"
 	"github.com/orch-dev/orch/pkg/lab"
-	"github.com/orch-dev/orch/pkg/seal"
+	"github.com/orch-dev/orch/pkg/manager/statefile"
+	"github.com/orch-dev/orch/pkg/storage/backups"
 	"github.com/orch-dev/orch/tests/oddtree"
 	"github.com/orch-dev/orch/tests/released"
 	"github.com/orch-dev/orch/tests/stores"
@@ -323,7 +323,7 @@ func (c *cluster) backUpState(t *testing.T) ([]byte, *api.Snapshot) {
 		t.Fatal(err)
 	}
 	saved := store.New()
-	if _, err := backup.Read(bytes.NewReader(file), key, cryptorand.Reader, saved.Restore); err != nil {
+	if _, err := statefile.Read(bytes.NewReader(file), key, cryptorand.Reader, saved.Restore); err != nil {
 		t.Fatal(err)
 	}
 	return file, saved.Snapshot()

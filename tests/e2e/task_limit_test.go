@@ -12,8 +12,8 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/prometheus/procfs"
 
-	"github.com/orch-dev/orch/pkg/capacity"
 	"github.com/orch-dev/orch/pkg/lab"
+	"github.com/orch-dev/orch/pkg/plan/capacity"
 )
 
 // daemonsShare is the part of a machine of 1 GB that the kernel and the Docker Engine leave to the daemon.

@@ -8,9 +8,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/firewall"
-	"github.com/orch-dev/orch/pkg/firewall/ruleset"
-	"github.com/orch-dev/orch/pkg/netdev"
+	"github.com/orch-dev/orch/pkg/net/firewall"
+	"github.com/orch-dev/orch/pkg/net/netdev"
+	"github.com/orch-dev/orch/pkg/plan/ruleset"
 )
 
 // read returns the node's rules as orch sees them.

@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/orch-dev/orch/pkg/netdev"
+	"github.com/orch-dev/orch/pkg/net/netdev"
 	"github.com/orch-dev/orch/tests/need"
 	"github.com/orch-dev/orch/tests/realswarm"
 )

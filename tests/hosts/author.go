@@ -17,7 +17,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
 )
 
 // author writes to the README's blog at the floating address, and remembers what the blog has acknowledged.

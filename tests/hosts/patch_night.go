@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
 )
 
 const (

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/orch-dev/orch/pkg/sizing"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/hostneeds"
+	"github.com/orch-dev/orch/pkg/base/wait"
 )
 
 // smallMemory is the memory of each machine in the part small, in MiB.
@@ -104,7 +104,7 @@ func (t *trial) createSmall(ctx context.Context) error {
 		return err
 	}
 	if !t.containers {
-		flag := fmt.Sprint("--max-flows ", sizing.MaxFlows(smallMemory<<20))
+		flag := fmt.Sprint("--max-flows ", hostneeds.MaxFlows(smallMemory<<20))
 		t.check("the set-up says that it sets "+flag+", and the daemon has it", func(m *machine) error {
 			if !strings.Contains(plan, "set "+flag) {
 				return errors.New("the plan does not name the flag")

@@ -8,7 +8,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/compose"
-	"github.com/orch-dev/orch/pkg/database"
+	"github.com/orch-dev/orch/pkg/plan/database"
 	"github.com/orch-dev/orch/tests/images/public"
 )
 

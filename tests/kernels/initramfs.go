@@ -29,7 +29,7 @@ func buildGuest(ctx context.Context, cache, work string, arch debian.Arch) (gues
 	g := guest{"init": filepath.Join(dir, "init"), "dataplane.test": filepath.Join(dir, "dataplane.test")}
 	for _, args := range [][]string{
 		{"build", "-trimpath", "-ldflags", "-s -w", "-o", g["init"], "./tests/kernels/guest"},
-		{"test", "-c", "-trimpath", "-ldflags", "-s -w", "-o", g["dataplane.test"], "./pkg/dataplane"},
+		{"test", "-c", "-trimpath", "-ldflags", "-s -w", "-o", g["dataplane.test"], "./pkg/net/dataplane"},
 	} {
 		cmd := exec.CommandContext(ctx, "go", args...)
 		cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOARCH="+string(arch))

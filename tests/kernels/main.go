@@ -55,7 +55,7 @@ func parseFlags(args []string) (options, error) {
 	var opt options
 	flags := flag.NewFlagSet("kernels", flag.ContinueOnError)
 	suites := flags.String("suites", defaultMachines, "Debian `releases` whose kernels are booted; with the suffix -128 on many CPUs, with -nobtf in a build without BTF, with -arm64 on that architecture, and with -arm64-16k also with pages of 16 KB")
-	flags.StringVar(&opt.tests, "tests", "", "`pattern` of the tests of pkg/dataplane, as for go test -run (default: the machine's own)")
+	flags.StringVar(&opt.tests, "tests", "", "`pattern` of the tests of pkg/net/dataplane, as for go test -run (default: the machine's own)")
 	short := flags.Bool("short", false, "only some of the tests, with the programs attached in one way")
 	flags.StringVar(&opt.cache, "cache", "", "`directory` for what is downloaded (default: orch/kernels in the user's cache directory)")
 	flags.IntVar(&opt.beside, "j", runtime.NumCPU(), "`machines` at a time")

@@ -25,7 +25,7 @@ var (
 )
 
 // seeFile has the values of doctor's field see, which is always a URL.
-const seeFile = "pkg/doctor/doctor.go"
+const seeFile = "pkg/plan/doctor/doctor.go"
 
 // stringLiterals returns the strings in Go code, one a line.
 func stringLiterals(source []byte) string {
@@ -48,14 +48,14 @@ func stringLiterals(source []byte) string {
 // isShipped reports whether a file or directory becomes part of the program or its packages, and must name pages
 // through package manual. The alert rules need URLs, which packaging/share.sh sets.
 func isShipped(file string) bool {
-	if file == "internal/manual" || file == "packaging/prometheus/orch-rules.yml" {
+	if file == "pkg/base/manual" || file == "packaging/prometheus/orch-rules.yml" {
 		return false
 	}
 	if path.Base(file) == "testdata" || strings.HasSuffix(file, "_test.go") {
 		return false
 	}
 	top, _, _ := strings.Cut(file, "/")
-	return slices.Contains([]string{".", "cmd", "consensus", "examples", "internal", "loadbalancer", "packaging", "pkg"}, top)
+	return slices.Contains([]string{".", "cmd", "consensus", "examples", "loadbalancer", "packaging", "pkg"}, top)
 }
 
 // literalPages returns the links to the project in shipped files, and the pages that strings of Go code and the web UI's templates name.
@@ -94,23 +94,23 @@ func TestMessagesUsePackageManual(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, fault := range faults {
-		t.Errorf("%s: the reader may not have this page: name it with the method String of a constant in internal/manual", fault)
+		t.Errorf("%s: the reader may not have this page: name it with the method String of a constant in pkg/base/manual", fault)
 	}
 }
 
 func TestLiteralPagesAreFound(t *testing.T) {
 	got, err := literalPages(fstest.MapFS{
-		"internal/manual/pages.go": {Data: []byte(`const A Page = "docs/a.md"`)},
-		"packaging/orch.service":   {Data: []byte("Documentation=https://github.com/orch-dev/orch")},
-		"pkg/a/a.go":               {Data: []byte("import \"github.com/orch-dev/orch/pkg/b\" // docs/b.md\nconst a = `see docs/a.md, or the guide Upgrade`")},
-		"pkg/a/a_test.go":          {Data: []byte(`const want = "docs/a.md"`)},
-		"pkg/a/b.go":               {Data: []byte("var a, b = manual.A.URL(), manual.A.String()")},
-		"pkg/ui/views/a.html":      {Data: []byte(`<a href="/docs/a.md">`)},
-		seeFile:                    {Data: []byte("var see = manual.A.URL()")},
+		"pkg/base/manual/pages.go":                {Data: []byte(`const A Page = "docs/a.md"`)},
+		"packaging/orch.service":                  {Data: []byte("Documentation=https://github.com/orch-dev/orch")},
+		"pkg/a/a.go":                              {Data: []byte("import \"github.com/orch-dev/orch/pkg/b\" // docs/b.md\nconst a = `see docs/a.md, or the guide Upgrade`")},
+		"pkg/a/a_test.go":                         {Data: []byte(`const want = "docs/a.md"`)},
+		"pkg/a/b.go":                              {Data: []byte("var a, b = manual.A.URL(), manual.A.String()")},
+		"pkg/operate/webui/webpages/views/a.html": {Data: []byte(`<a href="/docs/a.md">`)},
+		seeFile: {Data: []byte("var see = manual.A.URL()")},
 	})
 	want := []string{
 		"packaging/orch.service: https://github.com/orch-dev/orch", "pkg/a/a.go: docs/a.md", "pkg/a/a.go: the guide Upgrade",
-		"pkg/a/b.go: manual.A.URL", "pkg/ui/views/a.html: docs/a.md",
+		"pkg/a/b.go: manual.A.URL", "pkg/operate/webui/webpages/views/a.html: docs/a.md",
 	}
 	if diff := cmp.Diff(want, got); err != nil || diff != "" {
 		t.Errorf("%v (-want +got)\n%s", err, diff)

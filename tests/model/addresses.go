@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/addresses"
+	"github.com/orch-dev/orch/pkg/net/addresses"
 )
 
 var addressOperations = []operation{

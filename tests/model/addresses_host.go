@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/addresses"
-	"github.com/orch-dev/orch/pkg/feature/addresses/flows"
-	"github.com/orch-dev/orch/pkg/floating"
+	"github.com/orch-dev/orch/pkg/net/addresses"
+	"github.com/orch-dev/orch/pkg/net/addresses/floating"
+	"github.com/orch-dev/orch/pkg/net/addresses/flows"
 )
 
 // uplink is the interface of a machine, until its next boot. All machines share one Ethernet.

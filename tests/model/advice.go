@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/doctor"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/plan/doctor"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 const (

@@ -5,8 +5,8 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
-	volumerecords "github.com/orch-dev/orch/pkg/volume"
+	"github.com/orch-dev/orch/pkg/plan/overview"
+	volumerecords "github.com/orch-dev/orch/pkg/plan/volume"
 )
 
 // remedy does what a problem's advice says, after all faults have ended. No remedy removes a service. A problem

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/find"
-	"github.com/orch-dev/orch/pkg/overview"
-	"github.com/orch-dev/orch/pkg/scheduler"
+	"github.com/orch-dev/orch/pkg/plan/find"
+	"github.com/orch-dev/orch/pkg/plan/overview"
+	"github.com/orch-dev/orch/pkg/plan/scheduler"
 )
 
 // This file is the user's own part of the advice for a service: "A task does not run" in docs/on-call.md.

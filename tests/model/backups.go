@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	volumerecords "github.com/orch-dev/orch/pkg/volume"
+	volumerecords "github.com/orch-dev/orch/pkg/plan/volume"
 )
 
 // promises has the lifetimes of backup.md, "How long backups stay".

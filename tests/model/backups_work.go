@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/backups"
-	"github.com/orch-dev/orch/pkg/feature/backups/work"
-	"github.com/orch-dev/orch/pkg/restic"
+	"github.com/orch-dev/orch/pkg/storage/backups"
+	"github.com/orch-dev/orch/pkg/storage/backups/restic"
+	"github.com/orch-dev/orch/pkg/storage/backups/work"
 )
 
 // backupsConfig gives the feature backups the model's stores and disks. Its orders and its installation are real.

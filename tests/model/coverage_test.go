@@ -3,6 +3,7 @@ package model
 import (
 	"cmp"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -50,9 +51,12 @@ func TestEveryFeatureRuns(t *testing.T) {
 	}
 }
 
-var featureImport = regexp.MustCompile(`(?m)^\t(\w*) ?"github.com/orch-dev/orch/pkg/feature/(\w+)"$`)
+var featureImport = regexp.MustCompile(`(?m)^\t(\w*) ?"github.com/orch-dev/orch/pkg/([\w/]+)"$`)
 
-// featuresIn returns the packages of pkg/feature whose New these files call.
+// subjectFolder matches the folders that have features.
+var subjectFolder = regexp.MustCompile(`^(dockerapi|frontdoor|net|operate|stacks|storage)\b`)
+
+// featuresIn returns the packages of the subjects whose New these files call.
 func featuresIn(t *testing.T, files ...string) (names []string) {
 	t.Helper()
 	for _, file := range files {
@@ -61,8 +65,9 @@ func featuresIn(t *testing.T, files ...string) (names []string) {
 			t.Fatal(err)
 		}
 		for _, match := range featureImport.FindAllStringSubmatch(string(source), -1) {
-			if regexp.MustCompile(`\b` + cmp.Or(match[1], match[2]) + `\.New\(`).Match(source) {
-				names = append(names, match[2])
+			name := path.Base(match[2])
+			if subjectFolder.MatchString(match[2]) && regexp.MustCompile(`\b`+cmp.Or(match[1], name)+`\.New\(`).Match(source) {
+				names = append(names, name)
 			}
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/pkg/node/recovery"
-	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // process is one run of `orch daemon`, with the states of pkg/node/states.go. It gets a new daemon whenever it stops

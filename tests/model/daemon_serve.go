@@ -5,10 +5,10 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/orch-dev/orch/internal/logfilter"
 	"github.com/orch-dev/orch/pkg/agent"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/door/accesslog"
+	"github.com/orch-dev/orch/pkg/plan/accesslog"
+	"github.com/orch-dev/orch/pkg/plan/logfilter"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 

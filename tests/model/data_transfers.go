@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	volumerecords "github.com/orch-dev/orch/pkg/volume"
+	volumerecords "github.com/orch-dev/orch/pkg/plan/volume"
 )
 
 // changedRecords calls f for the records of a kind that differ between two states. Either value may be nil.

@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/notify/news"
-	volumerecords "github.com/orch-dev/orch/pkg/volume"
+	"github.com/orch-dev/orch/pkg/plan/news"
+	volumerecords "github.com/orch-dev/orch/pkg/plan/volume"
 )
 
 // watchGuests compares the states around each entry of a deployer or a viewer.

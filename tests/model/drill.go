@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 

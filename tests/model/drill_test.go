@@ -14,18 +14,18 @@ import (
 // followedElsewhere has the problems that the model cannot cause, each with the test that follows its advice.
 var followedElsewhere = map[api.ProblemCode]struct{ file, test string }{
 	// All managers of the model have the same code and the same time zone data.
-	api.ProblemUnreadable:  {"pkg/feature/notify/notify_test.go", "TestAdviceForUnreadableRecord"},
-	api.ProblemJobSchedule: {"pkg/feature/jobs/plan_test.go", "TestAdviceForUnknownZone"},
+	api.ProblemUnreadable:  {"pkg/operate/notify/notify_test.go", "TestAdviceForUnreadableRecord"},
+	api.ProblemJobSchedule: {"pkg/stacks/jobs/plan_test.go", "TestAdviceForUnknownZone"},
 	// Only an earlier version accepts two servers on one directory.
-	api.ProblemDatabaseShared: {"pkg/change/databases_test.go", "TestServersThatShareAlready"},
+	api.ProblemDatabaseShared: {"pkg/plan/change/databases_test.go", "TestServersThatShareAlready"},
 	// The model's gossip passes through third nodes, so no manager hears two holders that do not hear each other.
-	api.ProblemAddressSplit: {"pkg/feature/addresses/election/election_test.go", "TestCutOffHolderLosesToTheMajority"},
+	api.ProblemAddressSplit: {"pkg/plan/addressholder/election_test.go", "TestCutOffHolderLosesToTheMajority"},
 	// The model has no packets.
 	api.ProblemReplicaEjected: {"tests/e2e/outliers_test.go", "testEjections"},
 	api.ProblemPathBroken:     {"tests/e2e/outliers_test.go", "testBadPaths"},
 	api.ProblemTableFull:      {"tests/e2e/outliers_test.go", "testFullTable"},
 	// The model has no ACME authority.
-	api.ProblemNotReplaced: {"pkg/acme/replace_test.go", "TestReplacementFails"},
+	api.ProblemNotReplaced: {"pkg/frontdoor/acme/replace_test.go", "TestReplacementFails"},
 	// The model's nodes get their images only for tasks.
 	api.ProblemMirrorNoImage: {"tests/e2e/mirrors_images_test.go", "TestSpareImages"},
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 // misplacedFile has a database in an anonymous volume below its named one, as PostgreSQL 17 has with that mount.

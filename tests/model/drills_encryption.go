@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 // encryptionDrills follow the advice for nodes with public addresses, as all machines of the model have.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
-	volumerecords "github.com/orch-dev/orch/pkg/volume"
+	"github.com/orch-dev/orch/pkg/plan/overview"
+	volumerecords "github.com/orch-dev/orch/pkg/plan/volume"
 )
 
 // mirrorDrills take a mirror through maintenance. A third node is free in each of them.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 // protectionDrills try to lose what protects data: a backup that is still needed, a policy, or a database's sole use of its files.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
-	"github.com/orch-dev/orch/pkg/reboot"
+	"github.com/orch-dev/orch/pkg/plan/overview"
+	"github.com/orch-dev/orch/pkg/plan/reboot"
 )
 
 const plainShop = "services: {db: {image: 'db:1', volumes: ['data:/data']}, web: {image: 'app:1'}}\nvolumes: {data: {}}"

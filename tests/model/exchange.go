@@ -9,8 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/pkg/rpc"
-	"github.com/orch-dev/orch/pkg/wait"
 )
 
 // exchange is a request and its response on their ways. It is the server's http.ResponseWriter, and the body that the

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orch-dev/orch/pkg/feature/addresses"
+	"github.com/orch-dev/orch/pkg/net/addresses"
 )
 
 // faults are the operations of fate. Each ends before its step does.

@@ -4,21 +4,21 @@ import (
 	"net/netip"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature"
-	"github.com/orch-dev/orch/pkg/feature/addresses"
-	"github.com/orch-dev/orch/pkg/feature/addresshooks"
-	"github.com/orch-dev/orch/pkg/feature/backups"
-	"github.com/orch-dev/orch/pkg/feature/deployers"
-	"github.com/orch-dev/orch/pkg/feature/encryption"
-	"github.com/orch-dev/orch/pkg/feature/frontdoor"
-	"github.com/orch-dev/orch/pkg/feature/jobs"
-	"github.com/orch-dev/orch/pkg/feature/judge"
-	"github.com/orch-dev/orch/pkg/feature/mirrors"
-	"github.com/orch-dev/orch/pkg/feature/netrules"
-	"github.com/orch-dev/orch/pkg/feature/reboots"
-	"github.com/orch-dev/orch/pkg/feature/releases"
-	"github.com/orch-dev/orch/pkg/feature/risks"
-	"github.com/orch-dev/orch/pkg/feature/webui"
+	"github.com/orch-dev/orch/pkg/frontdoor"
+	"github.com/orch-dev/orch/pkg/manager/feature"
+	"github.com/orch-dev/orch/pkg/net/addresses"
+	"github.com/orch-dev/orch/pkg/net/addresses/addresshooks"
+	"github.com/orch-dev/orch/pkg/net/encryption"
+	"github.com/orch-dev/orch/pkg/net/netrules"
+	"github.com/orch-dev/orch/pkg/operate/reboots"
+	"github.com/orch-dev/orch/pkg/operate/risks"
+	"github.com/orch-dev/orch/pkg/operate/webui"
+	"github.com/orch-dev/orch/pkg/stacks/deployers"
+	"github.com/orch-dev/orch/pkg/stacks/errorrate"
+	"github.com/orch-dev/orch/pkg/stacks/jobs"
+	"github.com/orch-dev/orch/pkg/stacks/releases"
+	"github.com/orch-dev/orch/pkg/storage/backups"
+	"github.com/orch-dev/orch/pkg/storage/mirrors"
 )
 
 // listFeatures returns the features of pkg/node/features.go, in their order.
@@ -39,7 +39,7 @@ func (d *daemon) listFeatures() feature.List {
 		}}),
 		encryption.New(),
 		jobs.New(),
-		judge.New(judge.Config{
+		errorrate.New(errorrate.Config{
 			Responses:   d.responses,
 			Connections: func() (map[netip.Addr]api.Connections, error) { return nil, nil },
 		}),

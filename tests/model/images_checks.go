@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature"
-	"github.com/orch-dev/orch/pkg/feature/imagegc"
-	"github.com/orch-dev/orch/pkg/feature/releases"
+	"github.com/orch-dev/orch/pkg/manager/feature"
+	"github.com/orch-dev/orch/pkg/stacks/imagegc"
+	"github.com/orch-dev/orch/pkg/stacks/releases"
 )
 
 var imageOperations = []operation{

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/cron"
+	"github.com/orch-dev/orch/pkg/base/cron"
 )
 
 var jobOperations = []operation{

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/addresses"
+	"github.com/orch-dev/orch/pkg/base/seal"
+	"github.com/orch-dev/orch/pkg/net/addresses"
 	"github.com/orch-dev/orch/pkg/node/departure"
 	"github.com/orch-dev/orch/pkg/pki"
 	"github.com/orch-dev/orch/pkg/rpc"
-	"github.com/orch-dev/orch/pkg/seal"
 )
 
 // serveMembership adds the procedures by which a node enters and leaves a cluster.

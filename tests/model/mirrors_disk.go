@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/mirrors"
-	"github.com/orch-dev/orch/pkg/mirror"
+	volumerecords "github.com/orch-dev/orch/pkg/plan/volume"
 	"github.com/orch-dev/orch/pkg/rpc"
-	volumerecords "github.com/orch-dev/orch/pkg/volume"
+	"github.com/orch-dev/orch/pkg/storage/mirrors"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 )
 
 // compareEvery lets a day have comparisons of copies.
@@ -24,7 +24,7 @@ const compareEvery = 2 * time.Minute
 func (d *daemon) newMirrorKeeper() *mirrors.Keeper {
 	k := disk{d}
 	keeper := mirrors.NewKeeper(mirrors.Config{
-		Node: d.identity.Node, Host: &mirror.Host{}, Engine: k, Info: d.info, Dial: d.dialMirror, CompareEvery: compareEvery, Log: d.log,
+		Node: d.identity.Node, Host: &blockdev.Host{}, Engine: k, Info: d.info, Dial: d.dialMirror, CompareEvery: compareEvery, Log: d.log,
 		View: func() *api.Snapshot { return d.agent.View() }, ViewChanged: func() <-chan struct{} { return d.agent.ViewChanged() },
 		Propose: func(ctx context.Context, p *volumerecords.Proposal) (*volumerecords.Verdict, error) {
 			return rpc.Do(ctx, d.directory.Reporting(), mirrors.CallPropose, p)
@@ -69,7 +69,7 @@ type mirrorCopy struct {
 	// unacknowledged counts the writes that had to wait. Copies can differ in these, although they have the same rows.
 	unacknowledged int
 	failing        bool // its disk returns errors
-	tokens         mirror.Tokens
+	tokens         blockdev.Tokens
 	previous       *mirrorCopy // the image that is kept aside; only its size and content count
 
 	process *mirrorProcess // the last one, until Clear
@@ -141,7 +141,7 @@ func (c copyClient) Reserve(size int64) error {
 func (c copyClient) Format(_ context.Context, size int64) error {
 	err := c.edit("format", 200*time.Millisecond, func(own *mirrorCopy) error {
 		c.dropContent(c.name, own)
-		own.size, own.tokens = 0, mirror.Tokens{}
+		own.size, own.tokens = 0, blockdev.Tokens{}
 		if h := c.mirrors.histories[own.note.ID]; h != nil && c.wasRewound(h.began) { // the restored state has it as not yet made
 			delete(c.mirrors.histories, own.note.ID)
 		}
@@ -153,7 +153,7 @@ func (c copyClient) Format(_ context.Context, size int64) error {
 // imageMark begins the path of an image that is opened.
 const imageMark = "/image:"
 
-func (c copyClient) Check(context.Context, mirror.Check) error {
+func (c copyClient) Check(context.Context, blockdev.Check) error {
 	return c.edit("open", 100*time.Millisecond, func(own *mirrorCopy) error {
 		if own.process.runs() {
 			c.violate(oneWriter, "%v opens the image of %s while its process runs", c.machine, c.name)
@@ -163,13 +163,13 @@ func (c copyClient) Check(context.Context, mirror.Check) error {
 }
 
 func (c copyClient) Open(ctx context.Context, use func(dir string) error) error {
-	if err := c.Check(ctx, mirror.CheckMount); err != nil {
+	if err := c.Check(ctx, blockdev.CheckMount); err != nil {
 		return err
 	}
 	return use(imageMark + c.name)
 }
 
-func (c copyClient) Tokens() mirror.Tokens {
+func (c copyClient) Tokens() blockdev.Tokens {
 	defer c.enter()()
 	return c.get().tokens
 }
@@ -179,7 +179,7 @@ func (c copyClient) KeepAside() error {
 		c.happened("%v keeps its copy of %s aside", c.machine, c.name)
 		c.dropPrevious(own)
 		own.previous = &mirrorCopy{size: own.size, content: own.content}
-		own.size, own.content, own.tokens = 0, nil, mirror.Tokens{}
+		own.size, own.content, own.tokens = 0, nil, blockdev.Tokens{}
 		return nil
 	})
 }
@@ -213,8 +213,8 @@ func (c copyClient) dropPrevious(own *mirrorCopy) {
 	}
 }
 
-func (c copyClient) Retire(suffix string) (*mirror.Volume, error) {
-	retired := &mirror.Volume{Name: c.name + mirror.RetiredMark + suffix}
+func (c copyClient) Retire(suffix string) (*blockdev.Volume, error) {
+	retired := &blockdev.Volume{Name: c.name + blockdev.RetiredMark + suffix}
 	return retired, c.edit("retire", 10*time.Millisecond, func(own *mirrorCopy) error {
 		if c.copies[retired.Name] != nil {
 			return fs.ErrExist

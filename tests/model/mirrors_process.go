@@ -11,17 +11,17 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/mirror"
 	"github.com/orch-dev/orch/pkg/rpc"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 )
 
-// mirrorProcess is the data path of a copy, with the contract of pkg/mirror. It outlives its daemon.
+// mirrorProcess is the data path of a copy, with the contract of pkg/storage/mirrors/blockdev. It outlives its daemon.
 type mirrorProcess struct {
 	*machine
 	name   string
 	own    *mirrorCopy
-	status mirror.Status
-	links  map[mirror.Purpose]string // the keys of the epoch's connections
+	status blockdev.Status
+	links  map[blockdev.Purpose]string // the keys of the epoch's connections
 	ended  bool
 	fault  string
 
@@ -54,23 +54,23 @@ func (p *mirrorProcess) unmount() {
 
 // linked reports whether a request gets to the second copy now.
 func (p *mirrorProcess) linked() bool {
-	return p.status.State != mirror.Broken && p.peer.runs() && p.reaches(p.machine, p.peer.machine)
+	return p.status.State != blockdev.Broken && p.peer.runs() && p.reaches(p.machine, p.peer.machine)
 }
 
 // look notices a link that has been reset, or silent for too long.
 func (p *mirrorProcess) look() {
-	if !p.runs() || p.peer == nil || p.status.State == mirror.Broken {
+	if !p.runs() || p.peer == nil || p.status.State == blockdev.Broken {
 		return
 	}
 	since, down := p.wires.downSince[pairOf(p.machine, p.peer.machine)]
-	if down && time.Since(since) >= mirror.DefaultPatience.Silence || !down && !p.peer.runs() {
+	if down && time.Since(since) >= blockdev.DefaultPatience.Silence || !down && !p.peer.runs() {
 		p.breakLink()
 	}
 }
 
 func (p *mirrorProcess) breakLink() {
 	p.happened("%v loses its link", p)
-	p.status.WasFilled, p.status.State, p.status.Why = p.status.State == mirror.Mirrored, mirror.Broken, "the link has ended"
+	p.status.WasFilled, p.status.State, p.status.Why = p.status.State == blockdev.Mirrored, blockdev.Broken, "the link has ended"
 }
 
 // write adds a row, and reports whether that is acknowledged.
@@ -98,14 +98,14 @@ func (p *mirrorProcess) replicate() {
 
 // join fills the second copy. From then on, writes wait for that copy.
 func (p *mirrorProcess) join(epoch uint64) {
-	goesOn := func() bool { return p.runs() && p.status.Epoch == epoch && p.status.State == mirror.Filling }
+	goesOn := func() bool { return p.runs() && p.status.Epoch == epoch && p.status.State == blockdev.Filling }
 	pause := func() bool {
 		return p.sleep(p.ctx, p.dice.between("fill "+p.name, 50*time.Millisecond, passTime/2)) && goesOn()
 	}
 	if !p.sleep(p.ctx, time.Millisecond) || !goesOn() {
 		return
 	}
-	if p.peer = p.mirrors.seconds[p.links[mirror.Resync]]; p.peer == nil || p.peer != p.mirrors.seconds[p.links[mirror.Leg]] {
+	if p.peer = p.mirrors.seconds[p.links[blockdev.Resync]]; p.peer == nil || p.peer != p.mirrors.seconds[p.links[blockdev.Leg]] {
 		p.breakLink()
 		return
 	}
@@ -119,9 +119,9 @@ func (p *mirrorProcess) join(epoch uint64) {
 	}
 	p.happened("%v has filled the copy on %v", p, p.peer.machine)
 	p.replicate()
-	p.status.State, p.waits = mirror.Mirrored, true
+	p.status.State, p.waits = blockdev.Mirrored, true
 	p.status.ComparesItself = true
-	shared := mirror.Tokens{Held: mirror.Token{Count: uint64(p.mirrors.connections), Random: 1}}
+	shared := blockdev.Tokens{Held: blockdev.Token{Count: uint64(p.mirrors.connections), Random: 1}}
 	p.own.tokens, p.peer.own.tokens = shared, shared
 }
 
@@ -149,7 +149,7 @@ func (p *mirrorProcess) stop() {
 	p.end()
 }
 
-func (c copyClient) Start(_ context.Context, cfg mirror.Config) error {
+func (c copyClient) Start(_ context.Context, cfg blockdev.Config) error {
 	return c.edit("start", 500*time.Millisecond, func(own *mirrorCopy) error {
 		v := c.engine.volumes[path.Base(cfg.MountPoint)]
 		switch {
@@ -158,8 +158,8 @@ func (c copyClient) Start(_ context.Context, cfg mirror.Config) error {
 		case cfg.MountPoint != "" && (v == nil || own.content == nil):
 			return fmt.Errorf("mount %s: %w", cfg.MountPoint, os.ErrNotExist)
 		}
-		p := &mirrorProcess{machine: c.machine, name: c.name, own: own, links: map[mirror.Purpose]string{}}
-		own.process, p.status = p, mirror.Status{State: mirror.Alone, Epoch: cfg.Epoch, Marks: true, Size: own.size}
+		p := &mirrorProcess{machine: c.machine, name: c.name, own: own, links: map[blockdev.Purpose]string{}}
+		own.process, p.status = p, blockdev.Status{State: blockdev.Alone, Epoch: cfg.Epoch, Marks: true, Size: own.size}
 		c.happened("%v starts in epoch %d, at %q", p, cfg.Epoch, cfg.MountPoint)
 		if cfg.MountPoint == "" {
 			c.dropContent(c.name, own)
@@ -181,14 +181,14 @@ func (c copyClient) request(f func(*mirrorProcess) error) error {
 	case c.dead():
 		return errDead
 	case !p.runs():
-		return mirror.ErrNoProcess
+		return blockdev.ErrNoProcess
 	default:
 		p.look()
 		return f(p)
 	}
 }
 
-func (c copyClient) Status() (status mirror.Status, err error) {
+func (c copyClient) Status() (status blockdev.Status, err error) {
 	err = c.request(func(p *mirrorProcess) error {
 		status = p.status
 		status.Used = min(p.mirrors.used, status.Total)
@@ -205,12 +205,12 @@ func (c copyClient) GoAlone(epoch uint64) error {
 		c.happened("%v goes on alone in epoch %d", p, epoch)
 		clear(p.links)
 		p.peer, p.waits = nil, false
-		p.status.State, p.status.Epoch, p.status.JoinStatus = mirror.Alone, epoch, mirror.JoinStatus{}
+		p.status.State, p.status.Epoch, p.status.JoinStatus = blockdev.Alone, epoch, blockdev.JoinStatus{}
 		return nil
 	})
 }
 
-func (c copyClient) Link(epoch uint64, purpose mirror.Purpose, _ *os.File, key []byte) error {
+func (c copyClient) Link(epoch uint64, purpose blockdev.Purpose, _ *os.File, key []byte) error {
 	return c.request(func(p *mirrorProcess) error {
 		if epoch != p.status.Epoch || p.links[purpose] != "" {
 			return fmt.Errorf("a link of epoch %d has come too late", epoch)
@@ -219,7 +219,7 @@ func (c copyClient) Link(epoch uint64, purpose mirror.Purpose, _ *os.File, key [
 		case p.history == nil:
 			c.mirrors.seconds[string(key)] = p
 		case len(p.links) == 2:
-			p.status.State = mirror.Filling
+			p.status.State = blockdev.Filling
 			c.spawn(func() { p.join(epoch) })
 		}
 		return nil
@@ -235,7 +235,7 @@ func (c copyClient) Probe() error {
 
 func (c copyClient) Grow() error {
 	return c.request(func(p *mirrorProcess) error {
-		if p.status.State != mirror.Alone {
+		if p.status.State != blockdev.Alone {
 			return fmt.Errorf("the mirror is %s", p.status.State)
 		}
 		p.status.Size, p.status.Total = p.own.size, p.own.size
@@ -245,7 +245,7 @@ func (c copyClient) Grow() error {
 
 func (c copyClient) BeginComparison() error {
 	return c.request(func(p *mirrorProcess) error {
-		if p.status.State != mirror.Mirrored {
+		if p.status.State != blockdev.Mirrored {
 			return fmt.Errorf("the mirror is %s", p.status.State)
 		}
 		if !p.status.Comparing {

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature"
-	"github.com/orch-dev/orch/pkg/feature/notify"
-	"github.com/orch-dev/orch/pkg/feature/notify/news"
-	"github.com/orch-dev/orch/pkg/feature/notify/send"
+	"github.com/orch-dev/orch/pkg/manager/feature"
+	"github.com/orch-dev/orch/pkg/operate/notify"
+	"github.com/orch-dev/orch/pkg/operate/notify/send"
+	"github.com/orch-dev/orch/pkg/plan/news"
 )
 
 // The names of the targets.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/notify/news"
+	"github.com/orch-dev/orch/pkg/plan/news"
 )
 
 // inboxes are the other ends of the cluster's targets.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/notify/news"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/plan/news"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 const (

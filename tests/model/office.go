@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/find"
+	"github.com/orch-dev/orch/pkg/plan/find"
 )
 
 // The stack office has data and guards that an ordinary mistake would lose. It exists for one step. The operator knows

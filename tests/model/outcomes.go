@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/releases"
+	"github.com/orch-dev/orch/pkg/stacks/releases"
 )
 
 // outcome compares what a command has promised with the engines and kernels, at the moment of its success. Each

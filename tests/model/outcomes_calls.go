@@ -54,7 +54,7 @@ func (w *world) overhear(caller rpc.Caller, response *http.Response, err error) 
 	return response, nil
 }
 
-// receiptName is that of pkg/control.
+// receiptName is that of pkg/manager/control.
 func receiptName(path string, caller rpc.Caller, id string) string {
 	user := when(caller.Role == api.RoleUser, string(caller.Node))
 	sum := sha256.Sum256([]byte(path + " " + user + " " + id))

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	volumerecords "github.com/orch-dev/orch/pkg/volume"
+	volumerecords "github.com/orch-dev/orch/pkg/plan/volume"
 )
 
 var planOperations = []operation{

@@ -12,7 +12,7 @@ import (
 	"github.com/orch-dev/orch/consensus"
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
 )
 
 // raftNode is a running manager's part of the group. It implements leader.Raft.

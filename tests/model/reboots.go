@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/reboots"
-	"github.com/orch-dev/orch/pkg/find"
-	"github.com/orch-dev/orch/pkg/reboot"
+	"github.com/orch-dev/orch/pkg/operate/reboots"
+	"github.com/orch-dev/orch/pkg/plan/find"
+	"github.com/orch-dev/orch/pkg/plan/reboot"
 )
 
 var rebootOperations = []operation{

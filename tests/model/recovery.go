@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	volumeplan "github.com/orch-dev/orch/pkg/volume"
+	volumeplan "github.com/orch-dev/orch/pkg/plan/volume"
 )
 
 // recoveryOperations destroy machines, and do what the manual advises then.

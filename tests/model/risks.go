@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/backups"
-	"github.com/orch-dev/orch/pkg/feature/frontdoor"
-	"github.com/orch-dev/orch/pkg/feature/mirrors"
-	"github.com/orch-dev/orch/pkg/feature/notify"
-	"github.com/orch-dev/orch/pkg/feature/risks"
+	"github.com/orch-dev/orch/pkg/frontdoor"
+	"github.com/orch-dev/orch/pkg/operate/notify"
+	"github.com/orch-dev/orch/pkg/operate/risks"
+	"github.com/orch-dev/orch/pkg/storage/backups"
+	"github.com/orch-dev/orch/pkg/storage/mirrors"
 )
 
 // loseAsForetold also ends half of the days, when their stacks are most varied.

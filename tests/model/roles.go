@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/leader"
+	"github.com/orch-dev/orch/pkg/manager/leader"
 	"github.com/orch-dev/orch/pkg/pki"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	volumerecords "github.com/orch-dev/orch/pkg/volume"
+	volumerecords "github.com/orch-dev/orch/pkg/plan/volume"
 )
 
 // outlastSilence ends half of the days. Among the faults, silenceAll meets other steps, and is not judged by itself.

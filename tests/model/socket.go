@@ -15,8 +15,8 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature"
-	"github.com/orch-dev/orch/pkg/feature/dockerapi"
+	"github.com/orch-dev/orch/pkg/dockerapi"
+	"github.com/orch-dev/orch/pkg/manager/feature"
 )
 
 // openSocket returns the feature that answers Docker's API.

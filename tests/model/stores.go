@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/restic"
+	"github.com/orch-dev/orch/pkg/storage/backups/restic"
 )
 
 // repository is a repository of restic on a file server. All machines reach it, also during a partition. It has no locks.

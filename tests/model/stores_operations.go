@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/restic"
+	"github.com/orch-dev/orch/pkg/storage/backups/restic"
 )
 
 var storeOperations = []operation{

@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/find"
-	"github.com/orch-dev/orch/pkg/network"
-	"github.com/orch-dev/orch/pkg/scheduler"
+	"github.com/orch-dev/orch/pkg/plan/find"
+	"github.com/orch-dev/orch/pkg/plan/network"
+	"github.com/orch-dev/orch/pkg/plan/scheduler"
 )
 
 // unsettledTasks says what keeps the nodes, services, engines and kernels from being at rest; "": nothing.

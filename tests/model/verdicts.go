@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/notify/news"
-	"github.com/orch-dev/orch/pkg/feature/releases"
+	"github.com/orch-dev/orch/pkg/plan/news"
+	"github.com/orch-dev/orch/pkg/stacks/releases"
 )
 
 // A release has three answers: its command's status, its outcome in the history, and a notification. They must agree

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/database"
-	"github.com/orch-dev/orch/pkg/feature"
-	volumesfeature "github.com/orch-dev/orch/pkg/feature/volumes"
+	"github.com/orch-dev/orch/pkg/manager/feature"
+	"github.com/orch-dev/orch/pkg/plan/database"
 	"github.com/orch-dev/orch/pkg/rpc"
+	volumesfeature "github.com/orch-dev/orch/pkg/storage/volumes"
 )
 
 // volumes are an engine's named volumes.

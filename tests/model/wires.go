@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
 )
 
 const (

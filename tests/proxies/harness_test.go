@@ -29,7 +29,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/compose"
-	"github.com/orch-dev/orch/pkg/door"
+	"github.com/orch-dev/orch/pkg/frontdoor/httpproxy"
 	"github.com/orch-dev/orch/tests/need"
 )
 
@@ -127,8 +127,8 @@ func startDoor(t *testing.T, stacks []stack, hosts []string) *proxy {
 	for _, host := range hosts {
 		secrets.Certificates[host] = append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: pkcs8})...)
 	}
-	cfg := door.Config{HTTP: listen(t), HTTPS: listen(t)}
-	d := door.New(cfg)
+	cfg := httpproxy.Config{HTTP: listen(t), HTTPS: listen(t)}
+	d := httpproxy.New(cfg)
 	d.SetSecrets(secrets)
 	must(t, d.Apply(t.Context(), plan))
 	done := make(chan error, 1)

@@ -76,7 +76,7 @@ func TestProceduresStay(t *testing.T) {
 // webhooks and of Prometheus' targets. TestNamesStay has the JSON of pkg/api.
 func TestOutputFieldsStay(t *testing.T) {
 	var facts []string
-	for _, dir := range []string{"cmd/orch", "pkg/doctor", "pkg/overview", "pkg/feature/notify/news", "pkg/feature/notify/send", "pkg/metrics"} {
+	for _, dir := range []string{"cmd/orch", "pkg/plan/doctor", "pkg/plan/overview", "pkg/plan/news", "pkg/operate/notify/send", "pkg/operate/metrics"} {
 		inspect(t, dir, func(pkg string, n ast.Node) {
 			switch n := n.(type) {
 			case *ast.TypeSpec:
@@ -131,7 +131,7 @@ var metricRow = regexp.MustCompile("(?m)^\\| `orch_(\\w+)` \\|([^|]*)\\|")
 // Each metric keeps its name and its labels. Tests beside the collectors compare their labels with the page.
 func TestMetricsStay(t *testing.T) {
 	inSource := map[string]bool{}
-	for _, dir := range []string{"pkg/metrics", "pkg/door/metrics", "pkg/feature"} {
+	for _, dir := range []string{"pkg/operate", "pkg/frontdoor", "pkg/net", "pkg/stacks", "pkg/storage", "pkg/manager/feature"} {
 		inspect(t, dir, func(_ string, n ast.Node) { inSource[strings.TrimPrefix(literal(n), "orch_")] = true })
 	}
 	var facts []string

@@ -33,7 +33,7 @@ func TestEveryRestic(t *testing.T) {
 	}
 	programs = append(programs, buildRestic(t, ubuntus))
 	t.Setenv("ORCH_RESTICS", strings.Join(programs, ":"))
-	for _, args := range [][]string{{"../../pkg/restic"}, {"../../pkg/feature/backups/work", "-run", "^TestBackupKeepsFiles$"}} {
+	for _, args := range [][]string{{"../../pkg/storage/backups/restic"}, {"../../pkg/storage/backups/work", "-run", "^TestBackupKeepsFiles$"}} {
 		if out, err := exec.CommandContext(t.Context(), "go", append([]string{"test", "-count=1"}, args...)...).CombinedOutput(); err != nil {
 			t.Errorf("%s: %v\n%s", args[0], err, out)
 		}

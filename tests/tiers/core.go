@@ -18,10 +18,10 @@ type corePart struct {
 // tiers, so a test joins only in place of another, or while the gate has time to spare.
 var core = slices.Concat(promises, bestValue, wholePackages(
 	"./cmd/orch/internal/contextcmd", "./cmd/orch/internal/packages", "./cmd/orch/internal/remote", "./cmd/orch/internal/upgrade", "./cmd/orch/internal/volumecmd",
-	"./pkg/agent", "./pkg/compose", "./pkg/dns", "./pkg/docker", "./pkg/docker/builds", "./pkg/docker/images", "./pkg/door",
-	"./pkg/feature/backups", "./pkg/feature/backups/work", "./pkg/fence", "./pkg/firewall", "./pkg/floating", "./pkg/freezer",
-	"./pkg/history", "./pkg/lab", "./pkg/metrics", "./pkg/mirror", "./pkg/nameserver", "./pkg/netdev", "./pkg/node", "./pkg/priority",
-	"./pkg/restic", "./pkg/sysctl", "./pkg/tree", "./tests/mirrors/faults", "./tests/model", "./tests/tiers",
+	"./pkg/agent", "./pkg/compose", "./pkg/net/nameserver/dns", "./pkg/docker", "./pkg/docker/builds", "./pkg/docker/images", "./pkg/frontdoor/httpproxy",
+	"./pkg/storage/backups", "./pkg/storage/backups/work", "./pkg/agent/fence", "./pkg/net/firewall", "./pkg/net/addresses/floating", "./pkg/docker/freezer",
+	"./pkg/manager/history", "./pkg/lab", "./pkg/operate/metrics", "./pkg/storage/mirrors/blockdev", "./pkg/net/nameserver", "./pkg/net/netdev", "./pkg/node", "./pkg/base/priority",
+	"./pkg/storage/backups/restic", "./pkg/net/sysctl", "./pkg/base/tree", "./tests/mirrors/faults", "./tests/model", "./tests/tiers",
 ))
 
 // promises are what no change may break, whatever it costs to check.
@@ -42,7 +42,7 @@ var promises = []corePart{
 
 // bestValue are the long tests that the most fixes have needed, for their minutes.
 var bestValue = []corePart{
-	{tier: need.System, dir: "./pkg/dataplane", tests: []string{
+	{tier: need.System, dir: "./pkg/net/dataplane", tests: []string{
 		"TestDataplane", "TestTakeOverFromLastRelease", "TestLayoutChange", "TestAttachments", "TestPathMTU", "TestStaleMarks", "TestMemory",
 	}},
 	{tier: need.Labs, dir: "./tests/e2e", tests: []string{"TestCases", "TestRecovery", "TestWorker", "TestPurge"}},

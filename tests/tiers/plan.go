@@ -26,7 +26,7 @@ var tiers = []tier{
 	{
 		name: need.Unit, packages: max(6, runtime.NumCPU()), target: "test", needs: "only Go",
 		flags:   []string{"-timeout=30m", "-parallel=4"},
-		longest: []string{"./pkg/control", "./cmd/orch", "./consensus"},
+		longest: []string{"./pkg/manager/control", "./cmd/orch", "./consensus"},
 	},
 	{
 		name: need.Kernel, packages: 3, target: "test-bpf", needs: "root, to load eBPF programs",
@@ -36,8 +36,8 @@ var tiers = []tier{
 		name: need.System, packages: 3, target: "test-system", needs: "root; installs Docker and other programs",
 		flags: []string{"-timeout=30m", "-count=1"},
 		longest: []string{
-			"./pkg/dataplane", "./tests/docs", "./tests/engines", "./pkg/docker", "./pkg/metrics",
-			"./pkg/restic", "./pkg/feature/backups/work", "./tests/judge",
+			"./pkg/net/dataplane", "./tests/docs", "./tests/engines", "./pkg/docker", "./pkg/operate/metrics",
+			"./pkg/storage/backups/restic", "./pkg/storage/backups/work", "./tests/judge",
 		},
 	},
 	{

@@ -36,8 +36,8 @@ var callers = []struct{ pkg, tests string }{
 	{"cmd/orch/internal/setup", "^Test(LookAtThisMachine|OwnFlows|AddFlag|SeparateCLI)$"},
 	{"cmd/orch/internal/upgrade", "^TestKeepRepacksTheInstalledFiles$"},
 	{"cmd/orch/internal/rebootcmd", "^Test(CommandMeetsNoQuestionOfApt|HasNewKernel)$"},
-	{"pkg/tree", "^Test(Copy|FileSystems|Send)"},
-	{"pkg/feature/backups/work", "^Test(Move|FinalCopy|RsyncEnds)"},
+	{"pkg/base/tree", "^Test(Copy|FileSystems|Send)"},
+	{"pkg/storage/backups/work", "^Test(Move|FinalCopy|RsyncEnds)"},
 	{"tests/uutils", "^TestScripts$"},
 }
 

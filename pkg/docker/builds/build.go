@@ -18,9 +18,9 @@ import (
 	"github.com/moby/moby/client/pkg/versions"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/input"
 	"github.com/orch-dev/orch/pkg/docker/images"
 	"github.com/orch-dev/orch/pkg/docker/internal/dockerd"
-	"github.com/orch-dev/orch/pkg/input"
 )
 
 // Builder builds images with one Docker Engine.

@@ -21,7 +21,7 @@ import (
 	"github.com/tonistiigi/fsutil/types"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/input"
+	"github.com/orch-dev/orch/pkg/base/input"
 )
 
 // options converts a build to BuildKit's options. warnings name what the engine does not support.

@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/input"
 	"github.com/orch-dev/orch/pkg/docker/images"
-	"github.com/orch-dev/orch/pkg/input"
 )
 
 // attachables returns what BuildKit may request during a build, besides files.

@@ -17,8 +17,8 @@ import (
 	"github.com/moby/patternmatcher/ignorefile"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/input"
 	"github.com/orch-dev/orch/pkg/docker/internal/imagetar"
-	"github.com/orch-dev/orch/pkg/input"
 )
 
 // buildContext is a build's directory without the files that .dockerignore excludes, for

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/input"
+	"github.com/orch-dev/orch/pkg/base/input"
 )
 
 // Sources are the images that a build may read. They err on the side of too many: variables may form an image's

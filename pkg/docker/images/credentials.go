@@ -19,9 +19,9 @@ import (
 	"github.com/moby/moby/api/pkg/authconfig"
 	"github.com/moby/moby/api/types/registry"
 
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/input"
+	"github.com/orch-dev/orch/pkg/base/input"
+	"github.com/orch-dev/orch/pkg/base/shell"
 )
 
 // Credentials returns the login that the docker command would use for an image, or nil.

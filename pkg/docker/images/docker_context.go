@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/orch-dev/orch/pkg/input"
+	"github.com/orch-dev/orch/pkg/base/input"
 )
 
 // ContextHost returns the socket or named pipe of the current `docker context`, or "". Docker Desktop, Colima

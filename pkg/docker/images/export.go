@@ -22,8 +22,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/keyed"
 	"github.com/orch-dev/orch/pkg/docker/internal/dockerd"
-	"github.com/orch-dev/orch/pkg/docker/internal/keyed"
 )
 
 // An engine exports an image only as a single stream. Other nodes want single layers, and

@@ -17,7 +17,7 @@ import (
 	"github.com/opencontainers/go-digest"
 	ocispec "github.com/opencontainers/image-spec/specs-go/v1"
 
-	"github.com/orch-dev/orch/pkg/atomicfile"
+	"github.com/orch-dev/orch/pkg/base/atomicfile"
 	"github.com/orch-dev/orch/pkg/docker/internal/dockerd"
 )
 

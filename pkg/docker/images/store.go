@@ -10,8 +10,8 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/keyed"
 	"github.com/orch-dev/orch/pkg/docker/internal/dockerd"
-	"github.com/orch-dev/orch/pkg/docker/internal/keyed"
 )
 
 // Store has the images of one engine. Its methods are safe for concurrent use.

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/atomicfile"
+	"github.com/orch-dev/orch/pkg/base/atomicfile"
+	"github.com/orch-dev/orch/pkg/base/seal"
 	"github.com/orch-dev/orch/pkg/pki"
-	"github.com/orch-dev/orch/pkg/seal"
 )
 
 // File owns the identity of one node. A change is written first and visible to readers

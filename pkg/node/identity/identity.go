@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/seal"
 	"github.com/orch-dev/orch/pkg/pki"
-	"github.com/orch-dev/orch/pkg/seal"
 )
 
 // Self is the part of an identity that stays the same while the node is a member.

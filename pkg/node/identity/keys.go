@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/orch-dev/orch/pkg/seal"
+	"github.com/orch-dev/orch/pkg/base/seal"
 )
 
 // keyring is the file with the keys of a manager's Raft state. The file lies beside that

@@ -9,10 +9,10 @@ import (
 	"github.com/orch-dev/orch/consensus"
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/backups"
-	"github.com/orch-dev/orch/pkg/home"
-	"github.com/orch-dev/orch/pkg/leader"
+	"github.com/orch-dev/orch/pkg/manager/leader"
+	"github.com/orch-dev/orch/pkg/plan/home"
 	"github.com/orch-dev/orch/pkg/rpc"
+	"github.com/orch-dev/orch/pkg/storage/backups"
 )
 
 const lostDatabase = "service db has the database in /srv/db only on two: `orch service update"

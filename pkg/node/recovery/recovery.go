@@ -12,10 +12,10 @@ import (
 
 	"github.com/orch-dev/orch/consensus"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/home"
-	"github.com/orch-dev/orch/pkg/leader"
+	"github.com/orch-dev/orch/pkg/manager/leader"
+	"github.com/orch-dev/orch/pkg/plan/home"
+	"github.com/orch-dev/orch/pkg/plan/volume"
 	"github.com/orch-dev/orch/pkg/rpc"
-	"github.com/orch-dev/orch/pkg/volume"
 )
 
 // Survivor is a manager that is to continue without the others.

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/addresses"
+	"github.com/orch-dev/orch/pkg/net/addresses"
 	"github.com/orch-dev/orch/pkg/pki"
-	"github.com/orch-dev/orch/pkg/volume"
+	"github.com/orch-dev/orch/pkg/plan/volume"
 )
 
 // planRehearsal marks a saved state as a rehearsal, and cuts it off from the real cluster. Without nodes, it calls

@@ -10,8 +10,8 @@ import (
 
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/backups"
-	"github.com/orch-dev/orch/pkg/network"
+	"github.com/orch-dev/orch/pkg/plan/network"
+	"github.com/orch-dev/orch/pkg/storage/backups"
 )
 
 // The saved state is of version 0.2, whose managers know no records.

@@ -13,13 +13,13 @@ import (
 
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/backup"
-	"github.com/orch-dev/orch/pkg/feature/backups"
-	"github.com/orch-dev/orch/pkg/home"
-	"github.com/orch-dev/orch/pkg/internal/migration"
+	"github.com/orch-dev/orch/pkg/base/seal"
+	"github.com/orch-dev/orch/pkg/manager/statefile"
+	"github.com/orch-dev/orch/pkg/plan/home"
+	"github.com/orch-dev/orch/pkg/plan/oldstate"
+	"github.com/orch-dev/orch/pkg/plan/volume"
 	"github.com/orch-dev/orch/pkg/rpc"
-	"github.com/orch-dev/orch/pkg/seal"
-	"github.com/orch-dev/orch/pkg/volume"
+	"github.com/orch-dev/orch/pkg/storage/backups"
 )
 
 // Saved is a state from a backup. It is amended before any leader sees it.
@@ -38,7 +38,7 @@ func Read(req *api.RestoreRequest, content io.Reader) (*Saved, error) {
 		return nil, api.Errorf(api.CodeInvalid, "this is not a backup key: give the one that `orch cluster backup-key` printed, which starts with orchkey1-")
 	}
 	state := store.New()
-	head, err := backup.Read(content, key, rand.Reader, state.Restore)
+	head, err := statefile.Read(content, key, rand.Reader, state.Restore)
 	if err != nil {
 		return nil, api.Errorf(api.CodeInvalid, "%v", err)
 	}
@@ -63,7 +63,7 @@ func (s *Saved) Prepare(ctx context.Context, stores backups.Config, req *api.Res
 	if s.Snapshot().Cluster == nil {
 		return nil, api.Errorf(api.CodeInvalid, "the backup contains no cluster")
 	}
-	err := amend(s.Store, func(snap *api.Snapshot) ([]api.Change, error) { return migration.Plan(snap, time.Now().UTC()), nil })
+	err := amend(s.Store, func(snap *api.Snapshot) ([]api.Change, error) { return oldstate.Plan(snap, time.Now().UTC()), nil })
 	if err == nil {
 		err = amend(s.Store, func(snap *api.Snapshot) ([]api.Change, error) { return s.from.Reconcile(ctx, stores, snap) })
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/orch-dev/orch/loadbalancer"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/dataplane"
+	"github.com/orch-dev/orch/pkg/net/dataplane"
 )
 
 // sync measures the time to load a plan into an empty kernel, and then to change one

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/orch-dev/orch/pkg/netdev"
+	"github.com/orch-dev/orch/pkg/net/netdev"
 	"github.com/orch-dev/orch/tests/bench/figures"
 )
 

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/door/keeper"
-	"github.com/orch-dev/orch/pkg/door/routing"
+	"github.com/orch-dev/orch/pkg/frontdoor/keeper"
+	"github.com/orch-dev/orch/pkg/plan/routing"
 )
 
 // node does what a node's daemon does for its front door.

@@ -8,7 +8,7 @@ import (
 	"os"
 	"os/exec"
 
-	"github.com/orch-dev/orch/pkg/door"
+	"github.com/orch-dev/orch/pkg/frontdoor/httpproxy"
 )
 
 // serveCommand is the first argument of a process that is the front door. The other arguments are the
@@ -31,13 +31,13 @@ func serve(socket, http, https string) error {
 		return err
 	}
 	log := slog.New(slog.NewTextHandler(os.Stderr, nil))
-	front := door.Node{Socket: socket, Task: doorTask, Log: log, Open: func() (*door.Door, error) {
-		cfg := door.Config{AccessLog: accessLog, Log: log}
+	front := httpproxy.Node{Socket: socket, Task: doorTask, Log: log, Open: func() (*httpproxy.Door, error) {
+		cfg := httpproxy.Config{AccessLog: accessLog, Log: log}
 		var err1, err2, err3 error
 		cfg.HTTP, err1 = net.Listen("tcp", http)
 		cfg.HTTPS, err2 = net.Listen("tcp", https)
 		cfg.QUIC, err3 = net.ListenPacket("udp", https)
-		return door.New(cfg), errors.Join(err1, err2, err3)
+		return httpproxy.New(cfg), errors.Join(err1, err2, err3)
 	}}
 	return front.Serve(context.Background())
 }

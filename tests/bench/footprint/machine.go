@@ -13,9 +13,9 @@ import (
 	swarmtypes "github.com/moby/moby/api/types/swarm"
 	"github.com/moby/moby/client"
 
+	"github.com/orch-dev/orch/pkg/base/hostneeds"
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/pkg/lab"
-	"github.com/orch-dev/orch/pkg/sizing"
-	"github.com/orch-dev/orch/pkg/wait"
 	"github.com/orch-dev/orch/tests/bench/programs"
 	"github.com/orch-dev/orch/tests/realswarm"
 )
@@ -82,7 +82,7 @@ const stack = `services:
 
 // startOrch starts a cluster of one manager, and returns when its tasks run. pins is the directory of its eBPF objects.
 func startOrch(ctx context.Context, dir string) (pins string, _ error) {
-	l, err := lab.Up(ctx, lab.Options{Name: "footprint", Binary: filepath.Join(dir, "orch"), Nodes: 1, MaxFlows: sizing.MaxFlows(machineMemory)})
+	l, err := lab.Up(ctx, lab.Options{Name: "footprint", Binary: filepath.Join(dir, "orch"), Nodes: 1, MaxFlows: hostneeds.MaxFlows(machineMemory)})
 	if err != nil {
 		return "", err
 	}

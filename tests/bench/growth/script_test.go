@@ -83,9 +83,9 @@ func TestEveryCommandIsTimed(t *testing.T) {
 const routeLiteral = `"((?:GET|HEAD|POST|PUT|DELETE) /[^"]*)"[^+]`
 
 func TestEveryRouteIsTimed(t *testing.T) {
-	ui, api := source(t, "pkg/ui"), source(t, "pkg/feature/dockerapi")
+	ui, api := source(t, "pkg/operate/webui/webpages"), source(t, "pkg/dockerapi")
 	routes := map[target][]string{
-		toMetrics: find(t, source(t, "pkg/metrics"), routeLiteral),
+		toMetrics: find(t, source(t, "pkg/operate/metrics"), routeLiteral),
 		toDocker:  find(t, api, routeLiteral),
 		toPage:    find(t, ui, routeLiteral),
 	}

@@ -15,7 +15,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/lab"
-	"github.com/orch-dev/orch/pkg/netdev"
+	"github.com/orch-dev/orch/pkg/net/netdev"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/tests/bench/programs"
 	"github.com/orch-dev/orch/tests/bench/stack"

@@ -11,9 +11,9 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/pkg/lab"
 	"github.com/orch-dev/orch/pkg/rpc"
-	"github.com/orch-dev/orch/pkg/wait"
 	"github.com/orch-dev/orch/tests/bench/figures"
 	"github.com/orch-dev/orch/tests/bench/programs"
 )

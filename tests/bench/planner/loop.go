@@ -6,11 +6,11 @@ import (
 
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature"
-	"github.com/orch-dev/orch/pkg/feature/frontdoor"
-	"github.com/orch-dev/orch/pkg/feature/volumes"
-	"github.com/orch-dev/orch/pkg/orchestrator"
-	"github.com/orch-dev/orch/pkg/reconcile"
+	"github.com/orch-dev/orch/pkg/frontdoor"
+	"github.com/orch-dev/orch/pkg/manager/feature"
+	"github.com/orch-dev/orch/pkg/plan/orchestrator"
+	"github.com/orch-dev/orch/pkg/plan/reconcile"
+	"github.com/orch-dev/orch/pkg/storage/volumes"
 	"github.com/orch-dev/orch/tests/bench/figures"
 )
 

@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/scheduler"
+	"github.com/orch-dev/orch/pkg/plan/scheduler"
 	"github.com/orch-dev/orch/tests/bench/figures"
 )
 

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/mirror"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 )
 
 // epoch is the only one of a pair.
@@ -18,15 +18,15 @@ const epoch = 1
 
 // pair is the two copies of a mirror, without daemons.
 type pair struct {
-	primary, second *mirror.Volume
+	primary, second *blockdev.Volume
 	mountPoint      string
 }
 
 // newCopy returns a copy in a directory, whose process is a program of orch.
-func newCopy(dir, program string) *mirror.Volume {
-	host := &mirror.Host{
+func newCopy(dir, program string) *blockdev.Volume {
+	host := &blockdev.Host{
 		StateDir: filepath.Join(dir, "state"), RunDir: filepath.Join(dir, "run"),
-		Command: []string{program, "run-mirror"}, Patience: mirror.DefaultPatience,
+		Command: []string{program, "run-mirror"}, Patience: blockdev.DefaultPatience,
 	}
 	return host.Volume("volume")
 }
@@ -39,7 +39,7 @@ func newPair(dir, program string) *pair {
 }
 
 // format gives a copy an empty file system.
-func format(ctx context.Context, v *mirror.Volume, size int64) error {
+func format(ctx context.Context, v *blockdev.Volume, size int64) error {
 	if err := v.SetNote(api.MirrorCopy{ID: "bench", Epoch: epoch, Whole: true, Primary: true}); err != nil {
 		return err
 	}
@@ -51,10 +51,10 @@ func (p *pair) start(ctx context.Context, selfFlush bool) error {
 	if err := os.Mkdir(p.mountPoint, 0o700); err != nil {
 		return err
 	}
-	if err := p.primary.Start(ctx, mirror.Config{Epoch: epoch, MountPoint: p.mountPoint, SelfFlush: selfFlush}); err != nil {
+	if err := p.primary.Start(ctx, blockdev.Config{Epoch: epoch, MountPoint: p.mountPoint, SelfFlush: selfFlush}); err != nil {
 		return err
 	}
-	if err := p.awaitState(ctx, mirror.Alone); err != nil {
+	if err := p.awaitState(ctx, blockdev.Alone); err != nil {
 		return err
 	}
 	if err := p.second.SetNote(api.MirrorCopy{ID: "bench", Epoch: epoch}); err != nil {
@@ -63,24 +63,24 @@ func (p *pair) start(ctx context.Context, selfFlush bool) error {
 	if err := p.second.Reserve(p.primary.Size()); err != nil {
 		return err
 	}
-	if err := p.second.Start(ctx, mirror.Config{Epoch: epoch}); err != nil {
+	if err := p.second.Start(ctx, blockdev.Config{Epoch: epoch}); err != nil {
 		return err
 	}
-	for _, purpose := range []mirror.Purpose{mirror.Resync, mirror.Leg} {
+	for _, purpose := range []blockdev.Purpose{blockdev.Resync, blockdev.Leg} {
 		if err := p.link(purpose); err != nil {
 			return err
 		}
 	}
-	return p.awaitState(ctx, mirror.Mirrored)
+	return p.awaitState(ctx, blockdev.Mirrored)
 }
 
 // awaitState fails if the primary's process ends first, or its link breaks.
-func (p *pair) awaitState(ctx context.Context, state mirror.State) error {
-	var status mirror.Status
+func (p *pair) awaitState(ctx context.Context, state blockdev.State) error {
+	var status blockdev.Status
 	var failure error
 	err := await(ctx, fmt.Sprint("the primary is ", state), func() bool {
 		status, failure = p.primary.Status()
-		if status.State == mirror.Broken {
+		if status.State == blockdev.Broken {
 			failure = errors.New(status.Why)
 		}
 		return failure != nil || status.State == state
@@ -92,7 +92,7 @@ func (p *pair) awaitState(ctx context.Context, state mirror.State) error {
 }
 
 // link connects the two processes over the loopback interface.
-func (p *pair) link(purpose mirror.Purpose) error {
+func (p *pair) link(purpose blockdev.Purpose) error {
 	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err != nil {
 		return err
@@ -116,7 +116,7 @@ func (p *pair) link(purpose mirror.Purpose) error {
 	return handOver(p.primary, purpose, near, key)
 }
 
-func handOver(v *mirror.Volume, purpose mirror.Purpose, conn *net.TCPConn, key []byte) error {
+func handOver(v *blockdev.Volume, purpose blockdev.Purpose, conn *net.TCPConn, key []byte) error {
 	socket, err := conn.File()
 	if err != nil {
 		return err

@@ -10,9 +10,9 @@ import (
 	"github.com/vishvananda/netlink"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/pkg/docker"
-	"github.com/orch-dev/orch/pkg/mirror"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 	"github.com/orch-dev/orch/tests/bench/programs"
 	"github.com/orch-dev/orch/tests/bench/stack"
 )
@@ -95,9 +95,9 @@ func (s *site) check(ctx context.Context, node string) error {
 }
 
 // copyOn returns a node's copy. The benchmark only asks it.
-func (s *site) copyOn(node string) *mirror.Volume {
+func (s *site) copyOn(node string) *blockdev.Volume {
 	n, _ := s.Find(node) // the lab has each of copyNodes
-	host := mirror.Host{StateDir: filepath.Join(n.StateDir, "mirrors"), RunDir: filepath.Join(n.RunDir, "mirrors")}
+	host := blockdev.Host{StateDir: filepath.Join(n.StateDir, "mirrors"), RunDir: filepath.Join(n.RunDir, "mirrors")}
 	return host.Volume(volumeName)
 }
 
@@ -113,7 +113,7 @@ func (s *site) mountOn(node string) func() bool {
 	return func() bool {
 		note, _ := v.Note()
 		status, err := v.Status()
-		return err == nil && note.Primary && status.Epoch > before && status.State != mirror.Starting
+		return err == nil && note.Primary && status.Epoch > before && status.State != blockdev.Starting
 	}
 }
 
@@ -126,7 +126,7 @@ func (s *site) invitationOf(node string) func() bool {
 // isMirrored reports whether a node is a primary whose join has ended. Unlike isCurrent, it causes no traffic.
 func (s *site) isMirrored(node string) bool {
 	status, err := s.copyOn(node).Status()
-	return err == nil && status.State == mirror.Mirrored
+	return err == nil && status.State == blockdev.Mirrored
 }
 
 // isCurrent reports whether the managers have both copies as current.

@@ -15,7 +15,7 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/orch-dev/orch/pkg/mirror"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 	"github.com/orch-dev/orch/tests/bench/figures"
 	"github.com/orch-dev/orch/tests/images"
 )
@@ -102,7 +102,7 @@ func runInside(ctx context.Context, dir string, rounds int) error {
 		_, _ = io.Copy(io.Discard, os.Stdin)
 		cancel()
 	}()
-	if lacks := mirror.Lacks(); lacks != "" {
+	if lacks := blockdev.Lacks(); lacks != "" {
 		return fmt.Errorf("this machine lacks %s: run `packaging/deps.sh bench`", lacks)
 	}
 	loopback, err := netlink.LinkByName("lo")
@@ -177,7 +177,7 @@ func (b *speedBench) startPair(ctx context.Context, c contender, fill func(dir s
 // stopPairs also fails if a mirror has lost its second copy, because its figures would be those of one.
 func (b *speedBench) stopPairs() (err error) {
 	for _, p := range b.pairs {
-		if status, failure := p.primary.Status(); status.State != mirror.Mirrored {
+		if status, failure := p.primary.Status(); status.State != blockdev.Mirrored {
 			err = errors.Join(err, fmt.Errorf("the mirror on %s is %q: %s", p.mountPoint, status.State, status.Why), failure)
 		}
 		err = errors.Join(err, p.stop())

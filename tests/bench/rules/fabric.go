@@ -6,8 +6,8 @@ import (
 	"net/netip"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/dataplane"
-	"github.com/orch-dev/orch/pkg/netdev"
+	"github.com/orch-dev/orch/pkg/net/dataplane"
+	"github.com/orch-dev/orch/pkg/net/netdev"
 	"github.com/orch-dev/orch/tests/bench/thread"
 )
 

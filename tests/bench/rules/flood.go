@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/dataplane"
+	"github.com/orch-dev/orch/pkg/net/dataplane"
 	"github.com/orch-dev/orch/tests/bench/figures"
 	"github.com/orch-dev/orch/tests/bench/thread"
 )

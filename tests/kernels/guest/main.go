@@ -13,8 +13,8 @@ import (
 	"github.com/cilium/ebpf"
 	"golang.org/x/sys/unix"
 
-	"github.com/orch-dev/orch/pkg/dataplane"
-	"github.com/orch-dev/orch/pkg/wireguard"
+	"github.com/orch-dev/orch/pkg/net/dataplane"
+	"github.com/orch-dev/orch/pkg/net/wireguard"
 	"github.com/orch-dev/orch/tests/linux"
 )
 

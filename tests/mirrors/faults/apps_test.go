@@ -22,7 +22,7 @@ import (
 	"github.com/go-sql-driver/mysql"
 	_ "github.com/lib/pq"
 
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/tests/images"
 	"github.com/orch-dev/orch/tests/need"
 )

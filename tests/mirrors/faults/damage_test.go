@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/mirror"
-	"github.com/orch-dev/orch/pkg/volume"
+	"github.com/orch-dev/orch/pkg/plan/volume"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 )
 
 // badSector writes a file of one block, and makes that block unreadable on a machine.
@@ -122,7 +122,7 @@ func TestBadSectorAfterAPowerCutOfBoth(t *testing.T) {
 	w.leader.absent.Store(false)
 	w.await("a mount", func() bool {
 		status, _ := primary.volume().Status()
-		return w.leader.record().Since > before && status.State == mirror.Alone
+		return w.leader.record().Since > before && status.State == blockdev.Alone
 	})
 	second.boot()
 	w.awaitProblem("could not read a block", `"marked"`)
@@ -153,7 +153,7 @@ func TestComparisonRepairs(t *testing.T) {
 	content, damage := primary.writeNoise("differs", blockSize), bytes.Repeat([]byte("damage!!"), blockSize/8)
 	second.disk.replace(content, damage)
 	w.awaitProblem("different data", `"differs"`)
-	saved, _ := filepath.Glob(second.copyFile(mirror.DifferedDir + "/*"))
+	saved, _ := filepath.Glob(second.copyFile(blockdev.DifferedDir + "/*"))
 	if len(saved) != 1 {
 		t.Fatalf("the second node has saved %q", saved)
 	}

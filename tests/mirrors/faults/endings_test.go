@@ -10,9 +10,9 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/mirrors"
-	"github.com/orch-dev/orch/pkg/mirror"
-	"github.com/orch-dev/orch/pkg/volume"
+	"github.com/orch-dev/orch/pkg/plan/volume"
+	"github.com/orch-dev/orch/pkg/storage/mirrors"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 )
 
 // restore takes the last steps of a restore on the primary. The backup has what the mirror had, if that can be read.
@@ -106,8 +106,8 @@ func (w *world) unmountEnds() {
 	primary.stopDaemon()
 	defer primary.startDaemon()
 	primary.engine.endTasks()
-	var status mirror.Status
-	for err := primary.volume().Stop(); err == nil && status.State != mirror.Broken; { // on a busy machine, the second takes over first
+	var status blockdev.Status
+	for err := primary.volume().Stop(); err == nil && status.State != blockdev.Broken; { // on a busy machine, the second takes over first
 		if status, err = primary.volume().Status(); strings.Contains(status.Why, "nbdfuse") {
 			w.t.Fatalf("the process is %s: %s", status.State, status.Why)
 		}

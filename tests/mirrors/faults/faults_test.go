@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/mirror"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 )
 
 type (
@@ -144,12 +144,12 @@ func (w *world) suffer(r *rand.Rand, f fault) {
 			if w.linked() != nil {
 				w.inflict(r, pick(r, killProcess, killProcess, lostMarks), w.machine(now.Second.Node))
 			}
-			return status.State == mirror.Filling
+			return status.State == blockdev.Filling
 		})
 		percent := pick(r, 0, r.IntN(100), 99)
 		w.await("its progress", func() bool {
 			status, _ := old.volume().Status()
-			return status.State != mirror.Filling || status.Filled >= percent
+			return status.State != blockdev.Filling || status.Filled >= percent
 		})
 	case inPromotion:
 		undo = w.inflict(r, unheard, old) // it goes on writing

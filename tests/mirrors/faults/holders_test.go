@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/mirrors"
-	"github.com/orch-dev/orch/pkg/mirror"
+	"github.com/orch-dev/orch/pkg/storage/mirrors"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 )
 
 // shell is a process that is no task. It lives until the test ends.
@@ -65,7 +65,7 @@ func (w *world) switchWhileHeld(meanwhile func()) time.Duration {
 	began := time.Now()
 	w.leader.absent.Store(true)
 	meanwhile()
-	w.await("the end of the process", func() bool { _, err := old.volume().Status(); return errors.Is(err, mirror.ErrNoProcess) })
+	w.await("the end of the process", func() bool { _, err := old.volume().Status(); return errors.Is(err, blockdev.ErrNoProcess) })
 	took := time.Since(began)
 	if m := w.leader.record(); !m.Current || !w.compareImages(m, func() bool { return false }) {
 		w.t.Fatalf("the copies are not both current and readable: %s", describe(m))

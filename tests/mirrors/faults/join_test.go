@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
-	"github.com/orch-dev/orch/pkg/mirror"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 )
 
 // A write that is in progress when a join begins must reach the second copy. A slow disk keeps it in progress
@@ -78,7 +78,7 @@ func TestCommitsPassAFill(t *testing.T) {
 	primary, second := w.sides()
 	primary.writeNoise("data", 32*mib)
 	w.awaitNoMarks()
-	status := func() mirror.Status {
+	status := func() blockdev.Status {
 		status, _ := primary.volume().Status()
 		return status
 	}
@@ -87,7 +87,7 @@ func TestCommitsPassAFill(t *testing.T) {
 	crawls.Store(true)
 	second.disk.change(func() {
 		second.disk.fails = func(uint16) bool {
-			if now := status(); crawls.Load() && now.State == mirror.Filling && now.Sent > mib {
+			if now := status(); crawls.Load() && now.State == blockdev.Filling && now.Sent > mib {
 				time.Sleep(50 * time.Millisecond)
 			}
 			return false
@@ -95,7 +95,7 @@ func TestCommitsPassAFill(t *testing.T) {
 	})
 	before := status().Epoch
 	w.must(os.RemoveAll(filepath.Dir(second.copyFile("marks"))))
-	var filling mirror.Status
+	var filling blockdev.Status
 	w.await("the fill", func() bool { filling = status(); return filling.Epoch > before && filling.Sent > 2*mib })
 
 	var content block

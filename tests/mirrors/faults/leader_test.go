@@ -11,10 +11,10 @@ import (
 
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/control/agents"
-	"github.com/orch-dev/orch/pkg/feature/mirrors"
-	"github.com/orch-dev/orch/pkg/volume"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
+	"github.com/orch-dev/orch/pkg/manager/control/agents"
+	"github.com/orch-dev/orch/pkg/plan/volume"
+	"github.com/orch-dev/orch/pkg/storage/mirrors"
 )
 
 const (

@@ -18,11 +18,11 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/mirrors"
-	"github.com/orch-dev/orch/pkg/mirror"
+	"github.com/orch-dev/orch/pkg/base/wait"
+	"github.com/orch-dev/orch/pkg/plan/volume"
 	"github.com/orch-dev/orch/pkg/rpc"
-	"github.com/orch-dev/orch/pkg/volume"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/storage/mirrors"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 )
 
 const port = 7000
@@ -34,7 +34,7 @@ type machine struct {
 	addr   netip.Addr
 	dir    string
 	disk   *disk
-	host   *mirror.Host
+	host   *blockdev.Host
 	engine *engine
 
 	hasDaemon, unheard atomic.Bool
@@ -46,7 +46,7 @@ type machine struct {
 
 func (m *machine) reachesLeader() bool { return m.hasDaemon.Load() && !m.unheard.Load() }
 
-func (m *machine) volume() *mirror.Volume { return m.host.Volume(volumeName) }
+func (m *machine) volume() *blockdev.Volume { return m.host.Volume(volumeName) }
 
 func (m *machine) image() string { return m.copyFile("disk.img") }
 

@@ -15,7 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/orch-dev/orch/pkg/mirror"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 )
 
 // scratchVariable names the directory for all files. It is set only inside the tests' namespaces.
@@ -54,7 +54,7 @@ func runMirror(logPath, dir string) error {
 	defer time.Sleep(50 * time.Millisecond) // on a busy machine, a process still answers while it ends
 	ctx, stop := signal.NotifyContext(context.Background(), unix.SIGTERM)
 	defer stop()
-	return mirror.Run(ctx, dir)
+	return blockdev.Run(ctx, dir)
 }
 
 // lacks names what the tests lack on this machine, or returns "".
@@ -67,7 +67,7 @@ func lacks() string {
 			return program
 		}
 	}
-	return mirror.Lacks()
+	return blockdev.Lacks()
 }
 
 // runIsolated runs the tests in namespaces of their own. However the tests end, the kernel then removes their

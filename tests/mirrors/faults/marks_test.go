@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/mirror"
-	"github.com/orch-dev/orch/pkg/volume"
+	"github.com/orch-dev/orch/pkg/plan/volume"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 )
 
 const mib = 1 << 20
@@ -85,7 +85,7 @@ func (w *world) whileOff(off *machine, do func(primary *machine)) {
 		m := w.leader.record()
 		primary = w.machine(m.Primary.Node)
 		status, _ := primary.volume().Status()
-		return primary != off && status.State == mirror.Alone && status.Epoch == m.Epoch
+		return primary != off && status.State == blockdev.Alone && status.Epoch == m.Epoch
 	})
 	do(primary)
 	off.boot()
@@ -295,11 +295,11 @@ func TestBrokenJoinReleasesWrites(t *testing.T) {
 		w.leader.absent.Store(false)
 		w.sides()
 		w.whileOff(second, func(*machine) { primary.writeNoise("data", 32*mib) })
-		var status mirror.Status
-		w.await("the join", func() bool { status, _ = primary.volume().Status(); return status.State != mirror.Alone })
+		var status blockdev.Status
+		w.await("the join", func() bool { status, _ = primary.volume().Status(); return status.State != blockdev.Alone })
 		w.leader.absent.Store(true)
 		second.kill("run-mirror")
-		w.await("its end", func() bool { status, _ = primary.volume().Status(); return status.State == mirror.Broken })
+		w.await("its end", func() bool { status, _ = primary.volume().Status(); return status.State == blockdev.Broken })
 		return !status.WasFilled
 	})
 	written := make(chan error, 1)

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/mirror"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 )
 
 // oldProcess says what a machine's daemon takes for the work of version 0.4.
@@ -21,11 +21,11 @@ type oldProcess struct {
 
 // disguisedCopy answers like a process of version 0.4, as far as old says.
 type disguisedCopy struct {
-	*mirror.Volume
+	*blockdev.Volume
 	old *oldProcess
 }
 
-func (c disguisedCopy) Status() (mirror.Status, error) {
+func (c disguisedCopy) Status() (blockdev.Status, error) {
 	status, err := c.Volume.Status()
 	if c.old.runs.Load() {
 		status.Marks, status.Size = false, 0
@@ -36,12 +36,12 @@ func (c disguisedCopy) Status() (mirror.Status, error) {
 	return status, err
 }
 
-func (c disguisedCopy) Start(ctx context.Context, cfg mirror.Config) error {
+func (c disguisedCopy) Start(ctx context.Context, cfg blockdev.Config) error {
 	c.old.runs.Store(false)
 	return c.Volume.Start(ctx, cfg)
 }
 
-func (c disguisedCopy) Link(epoch uint64, purpose mirror.Purpose, socket *os.File, key []byte) error {
+func (c disguisedCopy) Link(epoch uint64, purpose blockdev.Purpose, socket *os.File, key []byte) error {
 	c.old.hasLink.Store(false)
 	if c.old.runs.Load() {
 		c.old.gotLinks.Store(true)

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/mirrors"
+	"github.com/orch-dev/orch/pkg/storage/mirrors"
 )
 
 // TestTroubles has the troubles that no power cut causes. They share a world, because making one is the slow part.

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/volume"
+	"github.com/orch-dev/orch/pkg/plan/volume"
 )
 
 func TestGrowth(t *testing.T) {

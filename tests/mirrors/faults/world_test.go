@@ -19,8 +19,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/feature/mirrors"
-	"github.com/orch-dev/orch/pkg/mirror"
+	"github.com/orch-dev/orch/pkg/storage/mirrors"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 	"github.com/orch-dev/orch/tests/need"
 )
 
@@ -28,7 +28,7 @@ const volumeName = "data"
 
 var (
 	taskSpec      = api.TaskSpec{Mounts: []api.Mount{{Type: api.MountVolume, Source: volumeName, Target: "/data"}}}
-	shortPatience = mirror.Patience{Silence: time.Second, Stall: 4 * time.Second, Rest: 600 * time.Millisecond}
+	shortPatience = blockdev.Patience{Silence: time.Second, Stall: 4 * time.Second, Rest: 600 * time.Millisecond}
 	worlds        atomic.Int32
 )
 
@@ -116,7 +116,7 @@ func newWorld(t *testing.T, o options) *world {
 func (w *world) addMachine(name, dir string, addr netip.Addr) *machine {
 	m := &machine{w: w, id: api.NodeID(name), addr: addr, dir: dir, disk: &disk{dir: dir},
 		engine: &engine{dir: filepath.Join(dir, "volumes"), tasks: map[api.TaskID]context.CancelFunc{}}}
-	m.host = &mirror.Host{StateDir: filepath.Join(m.disk.mountPoint(), "mirrors"), RunDir: filepath.Join(dir, "run"),
+	m.host = &blockdev.Host{StateDir: filepath.Join(m.disk.mountPoint(), "mirrors"), RunDir: filepath.Join(dir, "run"),
 		Command: []string{"/proc/self/exe", "run-mirror", w.log.Name()}, Patience: shortPatience}
 	sockets := filepath.Join(dir, "sockets")
 	w.must(errors.Join(os.MkdirAll(sockets, 0o755), os.Chown(sockets, nobody, nobody)))
@@ -211,7 +211,7 @@ func (w *world) linked() *api.Mirror {
 	if !m.Current || m.Mounted != m.MirrorSpec || m.Order != "" || m.Next != m.Second.Node {
 		return nil
 	}
-	if status, _ := w.machine(m.Primary.Node).volume().Status(); status.State != mirror.Mirrored || status.Epoch != m.Epoch {
+	if status, _ := w.machine(m.Primary.Node).volume().Status(); status.State != blockdev.Mirrored || status.Epoch != m.Epoch {
 		return nil
 	}
 	return m

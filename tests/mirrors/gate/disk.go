@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/tests/mirrors/gate/wire"
 )
 

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/tests/debian"
 	"github.com/orch-dev/orch/tests/linux"
 	"github.com/orch-dev/orch/tests/mirrors/gate/wire"

@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/tests/mirrors/gate/wire"
 )
 

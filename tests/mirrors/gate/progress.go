@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/tests/mirrors/gate/wire"
 )
 

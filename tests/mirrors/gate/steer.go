@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/orch-dev/orch/pkg/mirror"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 	"github.com/orch-dev/orch/tests/mirrors/gate/wire"
 )
 
@@ -43,14 +43,14 @@ func (v *volume) steer(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
-	case status.State == mirror.Broken:
+	case status.State == blockdev.Broken:
 		return v.afterBreak(ctx, status.Why)
-	case status.State == mirror.Alone && v.invited != v.epoch:
+	case status.State == blockdev.Alone && v.invited != v.epoch:
 		v.invited = v.epoch
 		if err := v.tell(ctx, v.primary, wire.Invite); err != nil {
 			return v.afterBreak(ctx, err.Error())
 		}
-	case status.State == mirror.Mirrored && !v.current:
+	case status.State == blockdev.Mirrored && !v.current:
 		v.current = true
 		v.sent = status.Sent
 		v.pair.say("%s: both copies are current in epoch %d; the join sent %d KiB", v.name, v.epoch, v.sent>>10)
@@ -76,7 +76,7 @@ func (v *volume) afterBreak(ctx context.Context, why string) error {
 func (v *volume) awaitBreak(ctx context.Context) error {
 	for start := time.Now(); time.Since(start) < hangLimit; wait.Sleep(ctx, 500*time.Millisecond) {
 		status, err := v.call(ctx, v.primary, wire.Status)
-		if err != nil || status.State == mirror.Broken {
+		if err != nil || status.State == blockdev.Broken {
 			return err
 		}
 	}

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orch-dev/orch/pkg/mirror"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 	"github.com/orch-dev/orch/tests/mirrors/gate/wire"
 )
 
@@ -18,14 +18,14 @@ type volume struct {
 	primary, second *machine
 	stateDir        string // on both machines
 	selfFlush       bool
-	patience        mirror.Patience
+	patience        blockdev.Patience
 
 	epoch        uint64
 	invited      uint64 // the epoch of the last invitation
 	current      bool   // the second copy
 	mayBreak     bool   // a broken link leads to a new join, and is no failure
 	breaks       int
-	hasHung      bool  // see mirror.Status.Hangs
+	hasHung      bool  // see blockdev.Status.Hangs
 	sent         int64 // bytes of the last join
 	acknowledged int   // records that each current copy must have
 	decoyBlock   int64 // see reserveDecoy
@@ -44,7 +44,7 @@ func (p *pair) volume(primary, second *machine, selfFlush bool) *volume {
 	if selfFlush {
 		name = fmt.Sprint("self-", p.volumes)
 	}
-	return &volume{pair: p, name: name, primary: primary, second: second, stateDir: "/var/lib/mirrors", selfFlush: selfFlush, patience: mirror.DefaultPatience}
+	return &volume{pair: p, name: name, primary: primary, second: second, stateDir: "/var/lib/mirrors", selfFlush: selfFlush, patience: blockdev.DefaultPatience}
 }
 
 func (v *volume) machines() []*machine { return []*machine{v.primary, v.second} }
@@ -53,7 +53,7 @@ func (v *volume) machines() []*machine { return []*machine{v.primary, v.second} 
 func (v *volume) image() string { return v.stateDir + "/" + v.name + "/disk.img" }
 
 // call has a machine's agent take a step with its copy, in the present epoch.
-func (v *volume) call(ctx context.Context, m *machine, verb wire.Verb) (mirror.Status, error) {
+func (v *volume) call(ctx context.Context, m *machine, verb wire.Verb) (blockdev.Status, error) {
 	response, err := m.ask(ctx, wire.Request{Call: &wire.Call{
 		Verb: verb, Volume: v.name, StateDir: v.stateDir, Epoch: v.epoch, SelfFlush: v.selfFlush, Patience: v.patience, Second: v.second.address(),
 	}})

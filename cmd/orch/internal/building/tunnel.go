@@ -9,8 +9,8 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/retry"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/resume"
 	"github.com/orch-dev/orch/pkg/rpc"
+	"github.com/orch-dev/orch/pkg/rpc/resume"
 )
 
 // DialNode connects to a node's engine through a manager. The connection ends with ctx. DialNode calls lost if the

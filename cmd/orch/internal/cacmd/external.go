@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/input"
+	"github.com/orch-dev/orch/pkg/base/input"
 	"github.com/orch-dev/orch/pkg/pki"
 )
 

@@ -4,7 +4,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/orch-dev/orch/internal/manual"
+	"github.com/orch-dev/orch/pkg/base/manual"
 )
 
 // WithLocalPages returns a text in which the pages of the manual are named by their files on this machine. A page

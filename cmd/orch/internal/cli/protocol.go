@@ -6,8 +6,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/orch-dev/orch/internal/manual"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/manual"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 

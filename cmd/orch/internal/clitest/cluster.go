@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 // Cluster returns a cluster of two nodes and two services. One node is down, and one service lacks a task.

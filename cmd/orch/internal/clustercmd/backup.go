@@ -11,8 +11,8 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/terminal"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/atomicfile"
-	"github.com/orch-dev/orch/pkg/backup"
+	"github.com/orch-dev/orch/pkg/base/atomicfile"
+	"github.com/orch-dev/orch/pkg/manager/statefile"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 
@@ -109,13 +109,13 @@ func byteCount(n int64) string {
 }
 
 // checkBackup refuses a file that is not a backup, or is damaged.
-func checkBackup(name string) (backup.Header, error) {
+func checkBackup(name string) (statefile.Header, error) {
 	f, err := os.Open(name)
 	if err != nil {
-		return backup.Header{}, fmt.Errorf("read the backup: %w", err)
+		return statefile.Header{}, fmt.Errorf("read the backup: %w", err)
 	}
 	defer f.Close()
-	head, err := backup.Check(f)
+	head, err := statefile.Check(f)
 	if err != nil {
 		return head, fmt.Errorf("%s: %w", name, err)
 	}

@@ -13,15 +13,15 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/clitest"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/backup"
+	"github.com/orch-dev/orch/pkg/base/seal"
+	"github.com/orch-dev/orch/pkg/manager/statefile"
 	"github.com/orch-dev/orch/pkg/rpc"
-	"github.com/orch-dev/orch/pkg/seal"
 )
 
 // A backup replaces a file only when it is complete, and only its owner can read it.
 func TestBackupIsWholeOrAbsent(t *testing.T) {
 	var content bytes.Buffer
-	err := backup.Write(&content, backup.Header{Cluster: "c1", Index: 42}, seal.NewUnlockKey(rand.Reader), rand.Reader, func(w io.Writer) error {
+	err := statefile.Write(&content, statefile.Header{Cluster: "c1", Index: 42}, seal.NewUnlockKey(rand.Reader), rand.Reader, func(w io.Writer) error {
 		_, err := io.WriteString(w, strings.Repeat("state", 100_000))
 		return err
 	})

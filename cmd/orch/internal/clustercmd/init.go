@@ -10,9 +10,9 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/doctorcmd"
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/doctor"
+	"github.com/orch-dev/orch/pkg/base/shell"
+	"github.com/orch-dev/orch/pkg/plan/doctor"
 )
 
 func NewInitCommand(c *cli.Daemon) *cobra.Command {

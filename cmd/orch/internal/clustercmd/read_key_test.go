@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orch-dev/orch/pkg/seal"
+	"github.com/orch-dev/orch/pkg/base/seal"
 )
 
 func TestReadKeyFromSavedOutput(t *testing.T) {

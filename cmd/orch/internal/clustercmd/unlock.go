@@ -14,7 +14,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/terminal"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/seal"
+	"github.com/orch-dev/orch/pkg/base/seal"
 )
 
 func NewUnlockCommand(c *cli.Daemon) *cobra.Command {

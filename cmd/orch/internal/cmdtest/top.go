@@ -10,7 +10,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/clitest"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/contexts"
 	"github.com/orch-dev/orch/cmd/orch/internal/remote"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
-	"github.com/orch-dev/orch/internal/shell"
-	"github.com/orch-dev/orch/pkg/input"
+	"github.com/orch-dev/orch/pkg/base/input"
+	"github.com/orch-dev/orch/pkg/base/shell"
 )
 
 func NewCommand(c *cli.Daemon) *cobra.Command {

@@ -13,8 +13,8 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/contexts"
 	"github.com/orch-dev/orch/cmd/orch/internal/remote"
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/shell"
 )
 
 // sshFlag is --ssh of the context commands. Arguments after the context's name are further destinations.

@@ -15,8 +15,8 @@ import (
 	"github.com/gofrs/flock"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/atomicfile"
-	"github.com/orch-dev/orch/pkg/input"
+	"github.com/orch-dev/orch/pkg/base/atomicfile"
+	"github.com/orch-dev/orch/pkg/base/input"
 	"github.com/orch-dev/orch/pkg/pki"
 )
 

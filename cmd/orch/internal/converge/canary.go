@@ -5,8 +5,8 @@ import (
 	"io"
 	"time"
 
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/shell"
 )
 
 // canaryWait returns the longest wait of the goal's canaries. The default timeout grows by that time.

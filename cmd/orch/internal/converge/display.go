@@ -13,7 +13,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
 	"github.com/orch-dev/orch/cmd/orch/internal/terminal"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
 )
 
 // display shows the state of services: on a terminal as lines that are overwritten, else in a journal. It is safe for

@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/base/shell"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 // failure puts an outcome into words that has not reached its goal.

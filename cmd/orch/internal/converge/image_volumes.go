@@ -9,8 +9,8 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/database"
-	"github.com/orch-dev/orch/pkg/progress"
+	"github.com/orch-dev/orch/pkg/plan/database"
+	"github.com/orch-dev/orch/pkg/plan/progress"
 )
 
 // warnImageVolumes warns about the volumes that the images of a goal's new tasks declare.

@@ -2,7 +2,7 @@ package converge
 
 import (
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/progress"
+	"github.com/orch-dev/orch/pkg/plan/progress"
 )
 
 // This file serves a leader of release 0.6.0, which sends no outcome. The release after 0.7 deletes it.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 // doubts are what orch knows against "everything runs" and "answers on every node".

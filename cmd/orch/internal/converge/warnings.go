@@ -3,8 +3,8 @@ package converge
 import (
 	"fmt"
 
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/shell"
 )
 
 // newWarnings returns the warnings of a status that it has not returned before.

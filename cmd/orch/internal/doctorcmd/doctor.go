@@ -16,10 +16,10 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/terminal"
 	"github.com/orch-dev/orch/cmd/orch/internal/top"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/doctor"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/base/wait"
+	"github.com/orch-dev/orch/pkg/plan/doctor"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 	"github.com/orch-dev/orch/pkg/rpc"
-	"github.com/orch-dev/orch/pkg/wait"
 )
 
 func NewCommand(c *cli.Daemon) *cobra.Command {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/orch-dev/orch/pkg/doctor"
+	"github.com/orch-dev/orch/pkg/plan/doctor"
 )
 
 func TestPrintFindings(t *testing.T) {

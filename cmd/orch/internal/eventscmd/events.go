@@ -21,9 +21,9 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
 	"github.com/orch-dev/orch/cmd/orch/internal/templates"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/dockerview"
-	"github.com/orch-dev/orch/pkg/resume"
+	"github.com/orch-dev/orch/pkg/dockerapi/dockerview"
 	"github.com/orch-dev/orch/pkg/rpc"
+	"github.com/orch-dev/orch/pkg/rpc/resume"
 )
 
 func NewCommand(c *cli.Daemon) *cobra.Command {

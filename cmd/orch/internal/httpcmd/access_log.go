@@ -19,11 +19,11 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
 	"github.com/orch-dev/orch/cmd/orch/internal/templates"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/door/accesslog"
-	"github.com/orch-dev/orch/pkg/overview"
-	"github.com/orch-dev/orch/pkg/plain"
-	"github.com/orch-dev/orch/pkg/resume"
+	"github.com/orch-dev/orch/pkg/base/plain"
+	"github.com/orch-dev/orch/pkg/plan/accesslog"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 	"github.com/orch-dev/orch/pkg/rpc"
+	"github.com/orch-dev/orch/pkg/rpc/resume"
 )
 
 // AccessFlags select the front door's log of a service's requests, and say how to print it.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cliflag"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 // SettingFlags are the flags of `orch cluster update` about host names and their certificates.

@@ -9,8 +9,8 @@ import (
 	"github.com/docker/go-units"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
-	"github.com/orch-dev/orch/pkg/overview"
-	"github.com/orch-dev/orch/pkg/plain"
+	"github.com/orch-dev/orch/pkg/base/plain"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 // ShortID is the part of an ID that tables show.

@@ -19,8 +19,8 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/servicecmd"
 	"github.com/orch-dev/orch/cmd/orch/internal/taskcmd"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/dockerview"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/dockerapi/dockerview"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 // NewCommand returns `orch inspect`, which finds the kind of each object by itself.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/terminal"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/plain"
+	"github.com/orch-dev/orch/pkg/base/plain"
 )
 
 // lineJoiner prints whole lines, prefixed with their task. Parts of lines arrive in any order.

@@ -19,10 +19,10 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cliflag"
 	"github.com/orch-dev/orch/cmd/orch/internal/retry"
 	"github.com/orch-dev/orch/cmd/orch/internal/terminal"
-	"github.com/orch-dev/orch/internal/logfilter"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/resume"
+	"github.com/orch-dev/orch/pkg/plan/logfilter"
 	"github.com/orch-dev/orch/pkg/rpc"
+	"github.com/orch-dev/orch/pkg/rpc/resume"
 )
 
 // Help is the part of the help text that the logs commands share.

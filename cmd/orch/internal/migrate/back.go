@@ -14,10 +14,10 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
 	"github.com/orch-dev/orch/cmd/orch/internal/migrate/planner"
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/base/shell"
 	"github.com/orch-dev/orch/pkg/docker/images"
+	"github.com/orch-dev/orch/pkg/plan/change"
 )
 
 // moveBack is `orch migrate --back`. r is nil if the directory has no record of the stacks.

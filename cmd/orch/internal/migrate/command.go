@@ -20,8 +20,8 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
 	"github.com/orch-dev/orch/cmd/orch/internal/migrate/planner"
 	"github.com/orch-dev/orch/cmd/orch/internal/retry"
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/shell"
 	"github.com/orch-dev/orch/pkg/docker/images"
 )
 

@@ -13,7 +13,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/migrate/planner"
 	"github.com/orch-dev/orch/cmd/orch/internal/templates"
-	"github.com/orch-dev/orch/pkg/atomicfile"
+	"github.com/orch-dev/orch/pkg/base/atomicfile"
 )
 
 // phase says where the stacks of a record are.

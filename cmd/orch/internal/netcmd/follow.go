@@ -9,7 +9,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/retry"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
 )
 
 // follower prints rows as they change, until it is interrupted.

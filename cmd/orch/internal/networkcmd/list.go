@@ -13,7 +13,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/inspect"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/dockerview"
+	"github.com/orch-dev/orch/pkg/dockerapi/dockerview"
 )
 
 func newListCommand(c *cli.Daemon) *cobra.Command {

@@ -19,9 +19,9 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/retry"
 	"github.com/orch-dev/orch/cmd/orch/internal/riskcmd"
 	"github.com/orch-dev/orch/cmd/orch/internal/volumecmd"
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/base/shell"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 func newDrainCommand(c *cli.Daemon) *cobra.Command {

@@ -18,7 +18,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/taskcmd"
 	"github.com/orch-dev/orch/cmd/orch/internal/templates"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/dockerview"
+	"github.com/orch-dev/orch/pkg/dockerapi/dockerview"
 )
 
 func newListCommand(c *cli.Daemon) *cobra.Command {

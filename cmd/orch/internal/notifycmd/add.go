@@ -9,8 +9,8 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/terminal"
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/shell"
 )
 
 const addHelp = `Add a target of notifications. The URL decides its type, unless you give --type:

@@ -21,7 +21,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/orch-dev/orch/internal/manual"
+	"github.com/orch-dev/orch/pkg/base/manual"
 	"github.com/orch-dev/orch/tests/need"
 )
 

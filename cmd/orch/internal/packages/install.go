@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/remote"
-	"github.com/orch-dev/orch/internal/shell"
+	"github.com/orch-dev/orch/pkg/base/shell"
 )
 
 // AptGet runs apt-get without questions. It waits for another installation, keeps changed configuration files, and

@@ -41,7 +41,7 @@ func readText(t *testing.T, elements ...string) string {
 // isCode reports whether a path leads into the directories of the source that the packages leave out.
 func isCode(target string) bool {
 	top, _, _ := strings.Cut(target, "/")
-	return slices.Contains([]string{".ci", ".github", "bpf", "cmd", "consensus", "internal", "loadbalancer", "pkg", "tests"}, top)
+	return slices.Contains([]string{".ci", ".github", "bpf", "cmd", "consensus", "loadbalancer", "pkg", "tests"}, top)
 }
 
 // checkInstalled compares a file of the clone with its copy below root, and checks that the copy's links work.

@@ -15,7 +15,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orch-dev/orch/internal/manual"
+	"github.com/orch-dev/orch/pkg/base/manual"
 )
 
 // Format is a kind of package.

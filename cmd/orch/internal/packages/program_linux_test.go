@@ -10,9 +10,9 @@ import (
 	"testing"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/clitest"
-	"github.com/orch-dev/orch/internal/manual"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/doctor"
+	"github.com/orch-dev/orch/pkg/base/manual"
+	"github.com/orch-dev/orch/pkg/plan/doctor"
 	"github.com/orch-dev/orch/pkg/rpc"
 	"github.com/orch-dev/orch/tests/need"
 )

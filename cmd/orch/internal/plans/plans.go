@@ -12,8 +12,8 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/change"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/plan/change"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 // Show asks the leader for the plan of a request, and shows it. amend adds what only the command knows.

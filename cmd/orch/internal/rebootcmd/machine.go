@@ -9,8 +9,8 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/remote"
 	"github.com/orch-dev/orch/cmd/orch/internal/upgrade"
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/shell"
 )
 
 // machine is a node's machine.

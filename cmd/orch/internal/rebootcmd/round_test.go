@@ -16,7 +16,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/remote"
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/reboot"
+	"github.com/orch-dev/orch/pkg/plan/reboot"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 

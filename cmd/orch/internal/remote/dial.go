@@ -29,7 +29,7 @@ const dialTimeout = time.Minute
 const relayMarker = "orch-relay-begins"
 
 // chooseCopy sets $copy to a program that passes each piece of its input on at once. The cat of Ubuntu 26.04 hangs
-// between a socket and sshd's pipe. pkg/tree makes the same choice, and explains it.
+// between a socket and sshd's pipe. pkg/base/tree makes the same choice, and explains it.
 const chooseCopy = `case $(dd --version 2>&1) in *" 0."[0-5].*) copy=cat ;; *) copy="dd bs=65536 status=none" ;; esac`
 
 var tcpAddress = regexp.MustCompile(`^\[?([\w.:-]+?)\]?:(\d+)$`)

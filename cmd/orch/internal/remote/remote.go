@@ -14,7 +14,7 @@ import (
 	"sync"
 	"unicode"
 
-	"github.com/orch-dev/orch/internal/shell"
+	"github.com/orch-dev/orch/pkg/base/shell"
 )
 
 // Host is a machine that ssh reaches. Its scripts run one after the other.

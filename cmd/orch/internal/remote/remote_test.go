@@ -12,7 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/orch-dev/orch/internal/shell"
+	"github.com/orch-dev/orch/pkg/base/shell"
 	"github.com/orch-dev/orch/tests/need"
 )
 

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/orch-dev/orch/internal/shell"
-	"github.com/orch-dev/orch/pkg/plain"
+	"github.com/orch-dev/orch/pkg/base/plain"
+	"github.com/orch-dev/orch/pkg/base/shell"
 )
 
 // loginShell is an ssh process whose remote end evaluates one request for each line of its input. A response ends with

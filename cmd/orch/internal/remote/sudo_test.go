@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/orch-dev/orch/internal/shell"
+	"github.com/orch-dev/orch/pkg/base/shell"
 )
 
 // sudoLogin logs in as the user al, whose password is "open $esame". Only the login's mount namespace has that

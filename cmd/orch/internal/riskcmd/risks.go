@@ -14,10 +14,10 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/stackfiles"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
-	"github.com/orch-dev/orch/pkg/plain"
+	"github.com/orch-dev/orch/pkg/base/plain"
+	"github.com/orch-dev/orch/pkg/base/shell"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 // exitAtRisk is the status of --exit-code for a machine that may not go. An error has the status 1.

@@ -14,7 +14,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
 	"github.com/orch-dev/orch/cmd/orch/internal/terminal"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/dockerview"
+	"github.com/orch-dev/orch/pkg/dockerapi/dockerview"
 )
 
 func newListCommand(c *cli.Daemon, class api.FileClass) *cobra.Command {

@@ -11,7 +11,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
 	"github.com/orch-dev/orch/cmd/orch/internal/templates"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 func prettyService(s *api.ServiceEntry) inspect.Page {

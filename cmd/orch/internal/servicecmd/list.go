@@ -15,8 +15,8 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
 	"github.com/orch-dev/orch/cmd/orch/internal/taskcmd"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/dockerview"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/dockerapi/dockerview"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 func newListCommand(c *cli.Daemon) *cobra.Command {

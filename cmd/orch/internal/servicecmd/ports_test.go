@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 // Consecutive ports are printed as a range.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/base/shell"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 func NewRebalanceCommand(c *cli.Daemon) *cobra.Command {

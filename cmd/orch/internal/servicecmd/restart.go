@@ -12,7 +12,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cliflag"
 	"github.com/orch-dev/orch/cmd/orch/internal/converge"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 func NewRestartCommand(c *cli.Daemon) *cobra.Command {

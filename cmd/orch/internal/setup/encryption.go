@@ -11,7 +11,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/retry"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/network"
+	"github.com/orch-dev/orch/pkg/plan/network"
 )
 
 // checkEncryption refuses the machines that lack WireGuard, and would need it for a pair with a new machine.

@@ -6,8 +6,8 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/shell"
 )
 
 // firewall is a machine's own firewall. VXLAN and published ports need no rule: orch's eBPF programs take these

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/orch-dev/orch/internal/hostneeds"
+	"github.com/orch-dev/orch/pkg/base/hostneeds"
 )
 
 // lookAtKernel is a part of lookScript. It prints what the kernel lacks. Without modprobe or the directory of

@@ -11,7 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/packages"
-	"github.com/orch-dev/orch/internal/hostneeds"
+	"github.com/orch-dev/orch/pkg/base/hostneeds"
 )
 
 // notesOf returns the notes of a plan for three equal machines, which are offered a package of each format.

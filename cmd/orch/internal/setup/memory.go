@@ -3,7 +3,7 @@ package setup
 import (
 	"fmt"
 
-	"github.com/orch-dev/orch/pkg/sizing"
+	"github.com/orch-dev/orch/pkg/base/hostneeds"
 )
 
 // flagsFile has the daemon's flags, in ORCH_OPTS.
@@ -20,7 +20,7 @@ const lookAtMemory = `awk '$1 == "MemTotal:" {print "memory", $2}' /proc/meminfo
 // fitMemory adds the step that lowers --max-flows on a machine with little memory. The step must follow the
 // installation of orch, which brings flagsFile.
 func (p *plan) fitMemory(c *change) {
-	flows := sizing.MaxFlows(c.facts.MemoryBytes)
+	flows := hostneeds.MaxFlows(c.facts.MemoryBytes)
 	if flows == 0 || c.facts.OwnFlows {
 		return
 	}

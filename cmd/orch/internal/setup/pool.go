@@ -5,10 +5,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/doctor"
-	"github.com/orch-dev/orch/pkg/ipam"
+	"github.com/orch-dev/orch/pkg/base/shell"
+	"github.com/orch-dev/orch/pkg/plan/doctor"
+	"github.com/orch-dev/orch/pkg/plan/ipam"
 )
 
 // others is what a machine knows about the addresses of other machines.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/shell"
 )
 
 const (

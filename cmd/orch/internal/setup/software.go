@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/packages"
-	"github.com/orch-dev/orch/internal/hostneeds"
-	"github.com/orch-dev/orch/internal/shell"
+	"github.com/orch-dev/orch/pkg/base/hostneeds"
+	"github.com/orch-dev/orch/pkg/base/shell"
 )
 
 // enginePackages returns the distribution's packages for a Docker Engine, or nil if there are none.

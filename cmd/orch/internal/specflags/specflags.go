@@ -14,7 +14,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cliflag"
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 // Flags set the parts of a service's spec, with the names and values of Docker's flags. Most flags write to

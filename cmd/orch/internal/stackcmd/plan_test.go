@@ -15,8 +15,8 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/clitest"
 	"github.com/orch-dev/orch/cmd/orch/internal/cmdtest"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/compose"
+	"github.com/orch-dev/orch/pkg/plan/change"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 

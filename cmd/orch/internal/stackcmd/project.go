@@ -13,8 +13,8 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
 	"github.com/orch-dev/orch/cmd/orch/internal/stackfiles"
 	"github.com/orch-dev/orch/cmd/orch/internal/taskcmd"
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/shell"
 )
 
 // NewProjectLogsCommand returns `orch logs`, which is `orch stack logs` for the compose file's stack.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/orch-dev/orch/pkg/base/input"
 	"github.com/orch-dev/orch/pkg/compose"
-	"github.com/orch-dev/orch/pkg/input"
 )
 
 // FlagsWith returns the flags -c for the files that a deploy in this directory reads, and then for one more.

@@ -18,8 +18,8 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/input"
 	"github.com/orch-dev/orch/pkg/compose"
-	"github.com/orch-dev/orch/pkg/input"
 )
 
 // Help is the part of a help text that says how files and names are found.

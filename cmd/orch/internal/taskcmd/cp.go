@@ -16,8 +16,8 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/terminal"
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/docker/localfiles"
-	"github.com/orch-dev/orch/pkg/resume"
 	"github.com/orch-dev/orch/pkg/rpc"
+	"github.com/orch-dev/orch/pkg/rpc/resume"
 )
 
 func NewCopyCommand(c *cli.Daemon) *cobra.Command {

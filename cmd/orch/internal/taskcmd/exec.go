@@ -11,7 +11,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/attach"
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/input"
+	"github.com/orch-dev/orch/pkg/base/input"
 )
 
 func NewExecCommand(c *cli.Daemon) *cobra.Command {

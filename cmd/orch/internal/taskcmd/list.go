@@ -14,8 +14,8 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
 	"github.com/orch-dev/orch/cmd/orch/internal/templates"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/dockerview"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/dockerapi/dockerview"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 // NewListCommand returns a command that lists the tasks that ask requests for each argument.

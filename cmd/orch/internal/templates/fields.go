@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/orch-dev/orch/pkg/dockerview"
+	"github.com/orch-dev/orch/pkg/dockerapi/dockerview"
 )
 
 // Fields holds the fields of a struct by their JSON names, including empty fields that JSON

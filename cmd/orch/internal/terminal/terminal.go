@@ -11,7 +11,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
-	"github.com/orch-dev/orch/pkg/plain"
+	"github.com/orch-dev/orch/pkg/base/plain"
 )
 
 // Writer is standard output or standard error, with control characters escaped. Text from containers, images

@@ -3,7 +3,7 @@ package terminal
 import (
 	"testing"
 
-	"github.com/orch-dev/orch/pkg/plain"
+	"github.com/orch-dev/orch/pkg/base/plain"
 )
 
 func TestVisible(t *testing.T) {

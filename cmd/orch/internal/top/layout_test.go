@@ -12,7 +12,7 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/clitest"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/plain"
+	"github.com/orch-dev/orch/pkg/base/plain"
 )
 
 // A large cluster with hostile text fits every terminal. On 80 by 24 each part has lines.

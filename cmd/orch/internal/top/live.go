@@ -17,8 +17,8 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/fit"
 	"github.com/orch-dev/orch/cmd/orch/internal/terminal"
-	"github.com/orch-dev/orch/pkg/overview"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 const (

@@ -18,10 +18,10 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/cli"
 	"github.com/orch-dev/orch/cmd/orch/internal/cliflag"
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/shell"
+	"github.com/orch-dev/orch/pkg/operate/webui/webpages"
 	"github.com/orch-dev/orch/pkg/rpc"
-	"github.com/orch-dev/orch/pkg/ui"
 )
 
 // loopbackUIPort is the same for all users, so that they can share links to the web UI.
@@ -86,9 +86,9 @@ func serveUI(cmd *cobra.Command, c *cli.Daemon, port *uint16, open bool) error {
 	if _, err := rpc.Do(rpc.WithRead(cmd.Context(), api.ReadStale), client, api.CallStacks, &api.Empty{}); err != nil {
 		return err
 	}
-	who, name := ui.Visitor{Role: api.UserAdmin}, ""
+	who, name := webpages.Visitor{Role: api.UserAdmin}, ""
 	if contextName, user, ok := c.ContextUser(); ok {
-		who, name = ui.Visitor{Name: user.Name, Role: user.Role}, contextName
+		who, name = webpages.Visitor{Name: user.Name, Role: user.Role}, contextName
 	} else if self, err := cli.AskSelf(cmd, c); err == nil {
 		name = self.Hostname
 	}
@@ -102,7 +102,7 @@ func serveUI(cmd *cobra.Command, c *cli.Daemon, port *uint16, open bool) error {
 	if err != nil {
 		return fmt.Errorf("serve the page: %w; choose another port, or --port 0 for a free one", err)
 	}
-	session, address := ui.NewLoopback(who), fmt.Sprintf("http://%s/#code=", l.Addr())
+	session, address := webpages.NewLoopback(who), fmt.Sprintf("http://%s/#code=", l.Addr())
 	fmt.Fprintln(cmd.OutOrStdout(), address+session.Code)
 	fmt.Fprintln(cmd.ErrOrStderr(), "Keep this link to yourself: it has your access to the cluster. Ctrl-C ends it.")
 	if ssh := strings.Fields(os.Getenv("SSH_CONNECTION")); len(ssh) == 4 {
@@ -111,7 +111,7 @@ func serveUI(cmd *cobra.Command, c *cli.Daemon, port *uint16, open bool) error {
 	if open {
 		openBrowser(address+session.OpenCode, cmd.ErrOrStderr())
 	}
-	page := &ui.Server{Client: client, Sessions: session, Name: cmp.Or(name, "orch"), Log: slog.New(slog.DiscardHandler)}
+	page := &webpages.Server{Client: client, Sessions: session, Name: cmp.Or(name, "orch"), Log: slog.New(slog.DiscardHandler)}
 	return page.Serve(cmd.Context(), l)
 }
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
 	"github.com/orch-dev/orch/cmd/orch/internal/lists"
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/base/shell"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 // describe says what a transfer will do.

@@ -17,7 +17,7 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/inspect"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 func newListCommand(c *cli.Daemon) *cobra.Command {

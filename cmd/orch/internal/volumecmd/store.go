@@ -15,10 +15,10 @@ import (
 	"github.com/orch-dev/orch/cmd/orch/internal/fit"
 	"github.com/orch-dev/orch/cmd/orch/internal/humanize"
 	"github.com/orch-dev/orch/cmd/orch/internal/table"
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/input"
-	"github.com/orch-dev/orch/pkg/overview"
+	"github.com/orch-dev/orch/pkg/base/input"
+	"github.com/orch-dev/orch/pkg/base/shell"
+	"github.com/orch-dev/orch/pkg/plan/overview"
 )
 
 func newStoreCommand(c *cli.Daemon) *cobra.Command {

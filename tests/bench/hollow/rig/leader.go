@@ -16,27 +16,27 @@ import (
 	"github.com/orch-dev/orch/consensus"
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/control"
-	"github.com/orch-dev/orch/pkg/feature"
-	"github.com/orch-dev/orch/pkg/feature/addresses"
-	"github.com/orch-dev/orch/pkg/feature/addresshooks"
-	"github.com/orch-dev/orch/pkg/feature/backups"
-	"github.com/orch-dev/orch/pkg/feature/dockerapi"
-	"github.com/orch-dev/orch/pkg/feature/frontdoor"
-	"github.com/orch-dev/orch/pkg/feature/jobs"
-	"github.com/orch-dev/orch/pkg/feature/judge"
-	"github.com/orch-dev/orch/pkg/feature/mirrors"
-	"github.com/orch-dev/orch/pkg/feature/netrules"
-	"github.com/orch-dev/orch/pkg/feature/reboots"
-	"github.com/orch-dev/orch/pkg/feature/releases"
-	"github.com/orch-dev/orch/pkg/feature/volumes"
-	"github.com/orch-dev/orch/pkg/feature/webui"
-	"github.com/orch-dev/orch/pkg/leader"
+	"github.com/orch-dev/orch/pkg/base/seal"
+	"github.com/orch-dev/orch/pkg/base/wait"
+	"github.com/orch-dev/orch/pkg/dockerapi"
+	"github.com/orch-dev/orch/pkg/frontdoor"
+	"github.com/orch-dev/orch/pkg/manager/control"
+	"github.com/orch-dev/orch/pkg/manager/feature"
+	"github.com/orch-dev/orch/pkg/manager/leader"
+	"github.com/orch-dev/orch/pkg/net/addresses"
+	"github.com/orch-dev/orch/pkg/net/addresses/addresshooks"
+	"github.com/orch-dev/orch/pkg/net/netrules"
+	"github.com/orch-dev/orch/pkg/operate/reboots"
+	"github.com/orch-dev/orch/pkg/operate/webui"
 	"github.com/orch-dev/orch/pkg/pki"
-	"github.com/orch-dev/orch/pkg/reconcile"
+	"github.com/orch-dev/orch/pkg/plan/reconcile"
 	"github.com/orch-dev/orch/pkg/rpc"
-	"github.com/orch-dev/orch/pkg/seal"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/stacks/errorrate"
+	"github.com/orch-dev/orch/pkg/stacks/jobs"
+	"github.com/orch-dev/orch/pkg/stacks/releases"
+	"github.com/orch-dev/orch/pkg/storage/backups"
+	"github.com/orch-dev/orch/pkg/storage/mirrors"
+	"github.com/orch-dev/orch/pkg/storage/volumes"
 )
 
 const (
@@ -141,7 +141,7 @@ func newID() string { return api.NewID(rand.Reader) }
 func features() feature.List {
 	return feature.List{
 		volumes.New(volumes.Config{}), mirrors.New(new(mirrors.Keeper)), backups.New(backups.Config{}),
-		frontdoor.New(frontdoor.Config{}), netrules.New(netrules.Config{}), jobs.New(), judge.New(judge.Config{}),
+		frontdoor.New(frontdoor.Config{}), netrules.New(netrules.Config{}), jobs.New(), errorrate.New(errorrate.Config{}),
 		addresses.New(new(addresses.Keeper)), addresshooks.New(addresshooks.Config{}),
 		webui.New(webui.Config{}), dockerapi.New(new(dockerapi.Server)),
 		reboots.New(new(reboots.Machine), nil), releases.New(),

@@ -8,8 +8,8 @@ import (
 	"path/filepath"
 
 	"github.com/orch-dev/orch/pkg/agent"
-	"github.com/orch-dev/orch/pkg/dataplane"
-	"github.com/orch-dev/orch/pkg/nameserver"
+	"github.com/orch-dev/orch/pkg/net/dataplane"
+	"github.com/orch-dev/orch/pkg/net/nameserver"
 )
 
 func namesDir(dir string) string { return filepath.Join(dir, "names") }

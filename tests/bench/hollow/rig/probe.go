@@ -8,9 +8,9 @@ import (
 
 	"github.com/orch-dev/orch/pkg/agent"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/dataplane"
-	"github.com/orch-dev/orch/pkg/door/feed"
-	"github.com/orch-dev/orch/pkg/door/keeper"
+	"github.com/orch-dev/orch/pkg/frontdoor/feed"
+	"github.com/orch-dev/orch/pkg/frontdoor/keeper"
+	"github.com/orch-dev/orch/pkg/net/dataplane"
 	"github.com/orch-dev/orch/pkg/rpc"
 )
 

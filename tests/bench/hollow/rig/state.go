@@ -12,9 +12,9 @@ import (
 
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/change"
 	"github.com/orch-dev/orch/pkg/compose"
 	"github.com/orch-dev/orch/pkg/pki"
+	"github.com/orch-dev/orch/pkg/plan/change"
 )
 
 // stackFile is each stack's compose file. It has a network of its own, and two host names.

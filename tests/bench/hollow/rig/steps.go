@@ -9,9 +9,9 @@ import (
 
 	"github.com/orch-dev/orch/consensus/store"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/control/agents"
-	"github.com/orch-dev/orch/pkg/orchestrator"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
+	"github.com/orch-dev/orch/pkg/manager/control/agents"
+	"github.com/orch-dev/orch/pkg/plan/orchestrator"
 )
 
 // streamRest separates two replaced tasks. A manager slows down a stream after a burst of updates, and a longer

@@ -8,20 +8,20 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/mirror"
-	"github.com/orch-dev/orch/pkg/wait"
+	"github.com/orch-dev/orch/pkg/base/wait"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 	"github.com/orch-dev/orch/tests/mirrors/gate/wire"
 )
 
-// localCopy is the machine's copy of a volume during one call. Its methods use pkg/mirror in the same order as
-// pkg/feature/mirrors does. They run in the agent, so they need no new process when memory is short.
+// localCopy is the machine's copy of a volume during one call. Its methods use pkg/storage/mirrors/blockdev in the same order as
+// pkg/storage/mirrors does. They run in the agent, so they need no new process when memory is short.
 type localCopy struct {
-	*mirror.Volume
+	*blockdev.Volume
 	call wire.Call
 }
 
 func newLocalCopy(call wire.Call) localCopy {
-	host := &mirror.Host{
+	host := &blockdev.Host{
 		StateDir: call.StateDir, RunDir: "/run/orch/mirrors",
 		Command: []string{wire.Orch, "run-mirror"}, UnitProgram: wire.Orch, Patience: call.Patience,
 	}
@@ -29,7 +29,7 @@ func newLocalCopy(call wire.Call) localCopy {
 }
 
 // obey carries out a call. Only wire.Status returns a status.
-func obey(ctx context.Context, call wire.Call) (status mirror.Status, err error) {
+func obey(ctx context.Context, call wire.Call) (status blockdev.Status, err error) {
 	switch c := newLocalCopy(call); call.Verb {
 	case wire.Status:
 		status, err = c.status()
@@ -55,7 +55,7 @@ func obey(ctx context.Context, call wire.Call) (status mirror.Status, err error)
 	return status, err
 }
 
-func (c localCopy) status() (mirror.Status, error) {
+func (c localCopy) status() (blockdev.Status, error) {
 	status, err := c.Status()
 	if why := c.Fault(); why != "" {
 		return status, errors.New(why)
@@ -84,13 +84,13 @@ func (c localCopy) mount(ctx context.Context) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	if err := c.Check(ctx, mirror.CheckMarked); err != nil {
+	if err := c.Check(ctx, blockdev.CheckMarked); err != nil {
 		return err
 	}
 	if err := c.claim(); err != nil {
 		return err
 	}
-	return c.Start(ctx, mirror.Config{Epoch: c.call.Epoch, MountPoint: dir, SelfFlush: c.call.SelfFlush})
+	return c.Start(ctx, blockdev.Config{Epoch: c.call.Epoch, MountPoint: dir, SelfFlush: c.call.SelfFlush})
 }
 
 func (c localCopy) goAlone() error {
@@ -107,7 +107,7 @@ func (c localCopy) unmount(ctx context.Context) error {
 	}
 	wait.Poll(ctx, 250*time.Millisecond, func() bool {
 		_, err := c.Status()
-		return errors.Is(err, mirror.ErrNoProcess)
+		return errors.Is(err, blockdev.ErrNoProcess)
 	})
 	if why := c.Fault(); why != "" {
 		return fmt.Errorf("the process has ended with a fault: %s", why)

@@ -10,7 +10,7 @@ import (
 	"net"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/mirror"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 	"github.com/orch-dev/orch/tests/mirrors/gate/wire"
 )
 
@@ -18,13 +18,13 @@ import (
 const invitationPort = ":7000"
 
 // beginsJoin is the first of a join's two connections.
-const beginsJoin = mirror.Resync
+const beginsJoin = blockdev.Resync
 
 // invitation is the first message on a connection of a join. The answer is a refusal, which may be empty.
 // Neither ends with a newline, so the reader leaves nothing behind for the mirror's process.
 type invitation struct {
 	Call wire.Call
-	Link mirror.Purpose
+	Link blockdev.Purpose
 	Key  []byte
 }
 
@@ -41,7 +41,7 @@ func send[T invitation | refusal](conn net.Conn, message T) error {
 
 // invite gives the processes of both copies their connections.
 func (c localCopy) invite() error {
-	for _, purpose := range []mirror.Purpose{beginsJoin, mirror.Leg} {
+	for _, purpose := range []blockdev.Purpose{beginsJoin, blockdev.Leg} {
 		if err := c.connect(purpose); err != nil {
 			return fmt.Errorf("connection %s: %w", purpose, err)
 		}
@@ -49,7 +49,7 @@ func (c localCopy) invite() error {
 	return nil
 }
 
-func (c localCopy) connect(purpose mirror.Purpose) error {
+func (c localCopy) connect(purpose blockdev.Purpose) error {
 	conn, err := net.Dial("tcp", c.call.Second+invitationPort)
 	if err != nil {
 		return err
@@ -123,5 +123,5 @@ func (c localCopy) beginJoin(ctx context.Context) error {
 	if err := c.Reserve(wire.VolumeSize); err != nil {
 		return err
 	}
-	return c.Start(ctx, mirror.Config{Epoch: c.call.Epoch})
+	return c.Start(ctx, blockdev.Config{Epoch: c.call.Epoch})
 }

@@ -4,7 +4,7 @@ package wire
 import (
 	"time"
 
-	"github.com/orch-dev/orch/pkg/mirror"
+	"github.com/orch-dev/orch/pkg/storage/mirrors/blockdev"
 )
 
 // Request asks a machine to run a shell command, to read a file, or to carry out a call. Reading starts no
@@ -20,7 +20,7 @@ type Request struct {
 type Response struct {
 	ID     int
 	Output string
-	Status mirror.Status
+	Status blockdev.Status
 	Error  string
 }
 
@@ -30,7 +30,7 @@ type Call struct {
 	Volume, StateDir string
 	Epoch            uint64
 	SelfFlush        bool
-	Patience         mirror.Patience
+	Patience         blockdev.Patience
 	Second           string // IP address of the second copy's machine
 }
 

@@ -16,10 +16,10 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 	"go.yaml.in/yaml/v4"
 
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/base/shell"
 	"github.com/orch-dev/orch/pkg/compose"
+	"github.com/orch-dev/orch/pkg/plan/change"
 )
 
 // Load reads the stack's compose file, as `orch deploy` does.

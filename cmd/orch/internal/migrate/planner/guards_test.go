@@ -7,7 +7,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/plan/change"
 )
 
 // firewall is what one node says about a port.

@@ -5,8 +5,8 @@ import (
 
 	"github.com/moby/moby/api/types/swarm"
 
-	"github.com/orch-dev/orch/internal/shell"
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/shell"
 )
 
 // FullName returns the name that a service of the stack has in orch.

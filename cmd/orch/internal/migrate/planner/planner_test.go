@@ -13,7 +13,7 @@ import (
 	"github.com/moby/moby/api/types/swarm"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/change"
+	"github.com/orch-dev/orch/pkg/plan/change"
 )
 
 // world is a Swarm with the nodes s1 to s3, which are n1 to n3 in orch.

@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/orch-dev/orch/pkg/api"
-	"github.com/orch-dev/orch/pkg/dockerspec"
+	"github.com/orch-dev/orch/pkg/dockerapi/dockerspec"
 )
 
 const richSpec = `{

@@ -1,6 +1,0 @@
-// Package control serves the cluster's API on a manager. It checks access (access.go), forwards calls to the leader
-// (forward.go), and stops without losing a call (handover.go).
-//
-// The procedures are answered by the packages below this one, one for each subject, and by the features in
-// pkg/feature. server.go lists the subjects.
-package control

@@ -1,5 +1,0 @@
-package images
-
-import "github.com/orch-dev/orch/pkg/control/internal/fixture"
-
-var spec = fixture.Spec

@@ -1,0 +1,5 @@
+package images
+
+import "github.com/orch-dev/orch/pkg/manager/control/internal/fixture"
+
+var spec = fixture.Spec

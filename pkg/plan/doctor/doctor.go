@@ -1,0 +1,289 @@
+// Package doctor evaluates the facts that nodes report when they examine themselves. It is
+// pure: the nodes collect facts, and this package draws conclusions.
+package doctor
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/label"
+	"github.com/orch-dev/orch/pkg/base/manual"
+	"github.com/orch-dev/orch/pkg/base/shell"
+	"github.com/orch-dev/orch/pkg/plan/overview"
+)
+
+// Level says how bad a finding is.
+type Level string
+
+const (
+	OK   Level = "ok"
+	Warn Level = "warn" // it works, but slower or less safely than possible
+	Fail Level = "fail" // something does not work
+)
+
+// Finding is the result of one check on one node.
+type Finding struct {
+	Node  string `json:"node"` // hostname, or Cluster
+	Check string `json:"check"`
+	Level Level  `json:"level"`
+	Found string `json:"found"`
+	// Code is set if the finding is a problem that `orch top` shows too.
+	Code api.ProblemCode `json:"code,omitempty"`
+	// Do is the advice with its command, and See the URL of a section of the on-call page. Both are ""
+	// if the level is ok.
+	Do  string `json:"do,omitempty"`
+	See string `json:"see,omitempty"`
+}
+
+// Cluster is the Node of findings that are about no single node. It is no valid hostname.
+const Cluster = "(cluster)"
+
+// seeGrants is the section about the paths that deployers may use.
+var seeGrants = manual.Grants.URL()
+
+// onCall is the page for operators, and the URLs below are its sections.
+var onCall = manual.OnCall.URL() + "#"
+
+var (
+	seeNoAnswer = onCall + "clients-get-no-answer"
+	seeOneNode  = onCall + "traffic-fails-on-one-node"
+	seeTransfer = onCall + "large-transfers-are-slow"
+	seeTimeouts = onCall + "some-requests-time-out"
+	seeAccess   = onCall + "a-users-access-ends-or-is-refused"
+	seeHostName = onCall + "a-host-name-has-no-valid-certificate"
+	seeDown     = onCall + "a-node-is-down"
+	seeBehind   = onCall + "a-node-is-behind"
+	seePlan     = onCall + "a-node-cannot-apply-its-network-plan"
+	seeEngine   = onCall + "the-docker-engine-does-not-answer"
+	seeReboot   = onCall + "reboot-a-node"
+	seeBreakIn  = onCall + "someone-had-access-to-a-machine"
+	seeRefused  = onCall + "a-node-is-refused"
+	seeInactive = onCall + "a-machine-has-a-new-address-or-is-a-copy"
+	seeDiskFull = onCall + "a-disk-is-full"
+	seeDiskSlow = onCall + "the-leader-changes-often"
+	seeTask     = onCall + "a-task-does-not-run"
+	seeLimits   = onCall + "a-limit-has-no-effect"
+	seeNoLeader = onCall + "there-is-no-leader"
+	seeBackup   = onCall + "backup"
+	seeMirror   = onCall + "a-mirror-has-one-copy-or-is-full"
+	seeSymptoms = onCall + "on-call" // the table that has every code
+	seeNotify   = onCall + "notifications-do-not-arrive"
+	seeAddress  = onCall + "a-floating-address-has-no-holder"
+	seeNames    = onCall + "names-do-not-resolve"
+	seeClocks   = onCall + "clocks-differ"
+	seeErrors   = onCall + "clients-get-errors"
+	seeEjected  = onCall + "a-replica-is-ejected"
+	seePath     = onCall + "packets-between-two-nodes-are-lost"
+	seeDistance = onCall + "a-node-is-far-away"
+	seeTable    = onCall + "a-table-of-connections-is-full"
+	seeBypassed = onCall + "a-port-is-open-despite-the-firewall"
+	seeOutbound = onCall + "tasks-do-not-reach-the-outside"
+	seeRename   = onCall + "rename-a-node"
+	seeReset    = onCall + "reset-a-node"
+	seePool     = onCall + "another-machine-has-an-address-of-the-pool"
+)
+
+func ok(format string, args ...any) Finding {
+	return Finding{Level: OK, Found: fmt.Sprintf(format, args...)}
+}
+
+func bad(level Level, do, format string, args ...any) Finding {
+	return Finding{Level: level, Found: fmt.Sprintf(format, args...), Do: do}
+}
+
+// node is what a check looks at.
+type node struct {
+	api.NodeFacts
+	name       string
+	calm       map[servicePort]bool  // see calmPorts
+	alive      map[api.NodeID]bool   // see aliveNodes
+	oneWay     map[api.NodeID]bool   // see oneWayNodes
+	stateless  map[api.NodeID]bool   // see statelessNodes
+	namesakes  map[api.NodeID]bool   // see namesakes
+	hasStores  bool                  // the cluster has a store for backups
+	leaderless bool                  // see isLeaderless
+	roundTrips map[end]time.Duration // to the other nodes
+	ipv6Nodes  []string              // see ipv6Nodes
+}
+
+// checks are the checks of each node, in the order of the output. A finding may name another section.
+var checks = []struct {
+	name string
+	look func(*node) []Finding
+	see  string
+}{
+	{"membership", membership, seeRefused},
+	{"certificate", certificate, seeRefused},
+	{"kernel", kernel, seeOneNode},
+	{"bpffs", bpffs, seeOneNode},
+	{"attachments", attachments, seeOneNode},
+	{"uplink", uplink, seeOneNode},
+	{"MTU", mtu, seeNoAnswer},
+	{"task MTU", taskMTU, seeNoAnswer},
+	{"firewall", firewall, seeDown},
+	{"open ports", bypassed, seeBypassed},
+	{"listeners", hiddenListeners, seeNoAnswer},
+	{"IPv6", ipv6, seeNoAnswer},
+	{"ports", ports, seeDown},
+	{"overlay", overlay, seeNoAnswer},
+	{"checksums", checksums, seeNoAnswer},
+	{"merging", merging, seeTransfer},
+	{"direct return", directReturn, seeNoAnswer},
+	{"forwarding", forwarding, seeNoAnswer},
+	{"outgoing", outgoing, seeOutbound},
+	{"names", names, seeNames},
+	{"pool", pool, seePool},
+	{"clock", clock, seeClocks},
+	{"engine", engine, seeEngine},
+	{"stray containers", strays, seeReset},
+	{"limits", limits, seeLimits},
+	{"SELinux", selinux, seeTask},
+	{"tasks", tasks, seeTimeouts},
+	{"disk", disk, seeDiskSlow},
+	{"disk", room, seeDiskFull},
+	{"backups", programs, seeBackup},
+	{"mirrors", mirrors, seeMirror},
+	{"reserved ports", reservedPorts, seeOneNode},
+}
+
+// Evaluate returns the findings of all checks on all nodes, in the order of the answers. The findings
+// about distances and about the whole cluster follow.
+func Evaluate(answers *api.Answers[api.NodeFacts]) []Finding {
+	var findings []Finding
+	add := func(node, check, see string, list ...Finding) {
+		for _, f := range list {
+			f.Node, f.Check = node, check
+			if f.Level != OK {
+				f.See = cmp.Or(f.See, see)
+			}
+			findings = append(findings, f)
+		}
+	}
+	silent := make(map[api.NodeID]bool)
+	for _, a := range answers.Nodes {
+		silent[a.Node] = a.Answer == nil || a.Answer.Refused != ""
+	}
+	var hosts []api.HostNameFacts
+	var users []api.AccessFacts
+	calm := calmPorts(answers)
+	alive, stateless := aliveNodes(answers), statelessNodes(answers)
+	oneWay := oneWayNodes(answers, alive)
+	shared := namesakes(answers)
+	leaderless := isLeaderless(answers)
+	withIPv6 := ipv6Nodes(answers)
+	trips := measuredRoundTrips(answers)
+	hasStores := slices.ContainsFunc(answers.Nodes, func(a api.Answer[api.NodeFacts]) bool { return a.Answer != nil && a.Answer.HasStores })
+	for _, a := range answers.Nodes {
+		if a.Answer == nil {
+			silence := unanswered(a.Hostname, a.Error)
+			if oneWay[a.Node] {
+				silence.Do = adviceOnOneWay(a.Hostname, a.Addr)
+			}
+			if shared[a.Node] {
+				silence.Found += fmt.Sprintf(" (the node %s at %s)", a.Node, a.Addr)
+			}
+			add(a.Hostname, "node", seeDown, silence)
+			continue
+		}
+		hosts, users = append(hosts, a.Answer.HostNames...), append(users, a.Answer.Users...)
+		n := &node{NodeFacts: *a.Answer, name: a.Hostname, calm: calm, alive: alive, stateless: stateless, hasStores: hasStores, leaderless: leaderless}
+		n.namesakes = shared
+		n.oneWay = oneWay
+		n.ipv6Nodes = withIPv6
+		n.roundTrips = trips[end{a.Node, a.Hostname}]
+		// A silent node has a finding of its own. If its API still accepts connections, the network
+		// is fine, and its silent data plane is no further problem.
+		n.Peers = slices.DeleteFunc(slices.Clone(n.Peers), func(p api.PeerFacts) bool { return silent[p.Node] && p.APIError == "" && p.Overlay.Largest == 0 })
+		for _, check := range checks {
+			add(n.name, check.name, check.see, check.look(n)...)
+		}
+	}
+	for _, f := range distances(trips) {
+		add(f.Node, "distance", seeDistance, f)
+	}
+	add(Cluster, "node names", seeRename, equalNames(answers, alive)...)
+	add(Cluster, "host names", seeHostName, hostNames(hosts)...)
+	add(Cluster, "users", seeAccess, accessFiles(users)...)
+	add(Cluster, "users", seeGrants, pathWarnings(answers)...)
+	add(Cluster, "backups", seeBackup, backupWarnings(answers)...)
+	return findings
+}
+
+// pathWarnings reports the services of deployers' stacks that have ".." in a path.
+func pathWarnings(answers *api.Answers[api.NodeFacts]) (findings []Finding) {
+	for _, a := range answers.Nodes {
+		if a.Answer == nil {
+			continue
+		}
+		for _, warning := range a.Answer.PathWarnings {
+			findings = append(findings, bad(Warn, "deploy the service without .. in the path, or remove it; a volume keeps its options, so give it another name too", "%s", warning))
+		}
+	}
+	return findings
+}
+
+// backupWarnings reports what the last backups could not save exactly, and the logins for workers that can delete backups.
+func backupWarnings(answers *api.Answers[api.NodeFacts]) (findings []Finding) {
+	for _, a := range answers.Nodes {
+		if a.Answer == nil {
+			continue
+		}
+		for _, warning := range a.Answer.BackupWarnings {
+			findings = append(findings, bad(Warn, "do what the warning says; it ends with the next backup", "%s", warning))
+		}
+		for _, warning := range a.Answer.StoreWarnings {
+			findings = append(findings, bad(Warn, "do what the warning says", "%s", warning))
+		}
+	}
+	return findings
+}
+
+// unanswered reports a node that the manager could not ask. The error is text, as the manager sent it.
+func unanswered(name, problem string) Finding {
+	if strings.Contains(problem, label.CertificateExpired) {
+		f := bad(Fail, fmt.Sprintf("the leader replaces it within a minute, or says why not in `journalctl -u orch -g certificate`. If it cannot: "+
+			"`orch node rm --await-volumes %s` on a manager; then `orch leave --force` and `orch join TOKEN` on %[1]s", shell.Word(name)), "%s", problem)
+		f.See = seeRefused
+		return f
+	}
+	return bad(Fail, "`systemctl start orch` there, and `journalctl -u orch` if it does not stay up; `orch doctor --all=false` there says whether it is locked, its firewall is closed, or its address has changed", "%s", problem)
+}
+
+// membership reports why the other nodes refuse this one. The node sends the reason, a colon and
+// the advice.
+func membership(f *node) []Finding {
+	if f.Refused == "" {
+		return nil
+	}
+	why, do, _ := strings.Cut(f.Refused, ": ")
+	return []Finding{bad(Fail, do, "%s", why)}
+}
+
+// Inactive returns the finding for a machine with api.Info.Inactive. No other check works there.
+func Inactive(info *api.Info) Finding {
+	why, do, _ := strings.Cut(info.Inactive, ": ")
+	return Finding{Node: info.Node.Hostname, Check: "membership", Level: Fail, Found: why, Do: do, See: seeInactive}
+}
+
+// Worst returns the level of the worst finding.
+func Worst(findings []Finding) Level {
+	worst := OK
+	for _, f := range findings {
+		if worst == OK || f.Level == Fail {
+			worst = f.Level
+		}
+	}
+	return worst
+}
+
+// withFlag says how to start the daemon with a flag.
+func withFlag(flag string) string {
+	return "add " + flag + " to ORCH_OPTS in /etc/default/orch, and `systemctl restart orch`"
+}
+
+// enumerate joins names: "a", "a and b", "a, b and c".
+func enumerate(names []string) string { return overview.Enumerate(names, "and") }

@@ -1,0 +1,32 @@
+package backups
+
+import (
+	"slices"
+	"time"
+
+	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/plan/find"
+)
+
+// planResume resumes the failed updates that a transfer's new content may have repaired. An update stays paused if
+// it has not reached all slots: it would go on to replace tasks whose volumes are as before.
+func planResume(snap *api.Snapshot, t *api.Transfer, now time.Time) (changes []api.Change) {
+	for _, name := range t.Services {
+		svc := snap.ServiceByName(name)
+		if t.Kind == api.TransferMove || svc == nil || !svc.Update.Paused() || svc.Update.Reason() == api.ReasonRequested || svc.InCanary() || svc.FailsClients() {
+			continue
+		}
+		unreached := func(task *api.Task) bool {
+			old := task.SpecVersion < svc.SpecVersion && !task.Status.State.Terminal()
+			return old || !opener(snap, svc, task.Slot, task.NodeID).Spec.SameTasks(&svc.Spec)
+		}
+		switch {
+		case slices.ContainsFunc(find.Tasks(snap, svc.ID), unreached):
+		case svc.Update.IsRollback():
+			changes = append(changes, api.Change{Service: svc.WithUpdate(api.RollbackRunning, svc.Update.Message, now)})
+		default:
+			changes = append(changes, api.Change{Service: svc.WithUpdate(api.UpdateRunning, "", now)})
+		}
+	}
+	return changes
+}
