@@ -72,6 +72,25 @@ func changelogGaps(root fs.FS) ([]string, error) {
 	return gaps, nil
 }
 
+// section is a heading with its text, up to the next heading of any level.
+type section struct {
+	title string
+	body  string
+}
+
+// sections splits a page at its headings. A block of code is reduced to its fence.
+func sections(text string) []section {
+	var found []section
+	for line := range strings.Lines(fenced.ReplaceAllString(text, "```")) {
+		if match := heading.FindStringSubmatch(line); match != nil {
+			found = append(found, section{title: match[1]})
+		} else if len(found) > 0 {
+			found[len(found)-1].body += line
+		}
+	}
+	return found
+}
+
 func TestChangelogHasEveryVersion(t *testing.T) {
 	gaps, err := changelogGaps(repository)
 	if err != nil {
