@@ -46,10 +46,7 @@ func (n *Node) WhyAwaited() string {
 
 // Absent reports whether a task was lost with its node, but nothing has replaced it. It keeps its address and its
 // connections, and goes on if its node returns and finds it running.
-func (t *Task) Absent() bool { return t.Status.State == TaskOrphaned && t.Desired == DesiredRun }
-
-// HasEnded reports whether a task is over for good.
-func (t *Task) HasEnded() bool { return t.Status.State.Terminal() && !t.Absent() }
+func (t *Task) Absent() bool { return t.Status.State == TaskOrphaned && t.IsWanted() }
 
 // BeforeAbsence returns the last status that the node of an absent task has reported.
 func (t *Task) BeforeAbsence() TaskStatus {

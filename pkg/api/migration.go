@@ -33,7 +33,7 @@ func (s *Snapshot) Migrations() map[ServiceID]bool {
 // IsRunningMigration reports whether a task is a migration that has a node, and has neither ended nor been lost.
 // The node may have started the task before the leader knows that.
 func (t *Task) IsRunningMigration() bool {
-	return t.Migration && t.Status.State != TaskPending && !t.Status.State.Terminal()
+	return t.Migration && !t.IsPending() && t.IsLive()
 }
 
 // WaitsForMigration is the reason of everything that waits for a running migration. Its command has the task's ID,

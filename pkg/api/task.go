@@ -142,13 +142,13 @@ func (id TaskID) Hostname() string { return string(id[:min(len(id), 12)]) }
 // until its node has removed it.
 func (t *Task) MayRun() bool {
 	unsure := t.Status.State == TaskOrphaned || t.Status.State == TaskRejected && !t.Status.NoImage
-	return !t.Status.State.Terminal() || unsure && !t.Status.Removed
+	return t.IsLive() || unsure && !t.Status.Removed
 }
 
 // RefusesClients reports whether a task with Debut has had its time to start, and listens only on loopback.
 // Status.Message has the cause. The task stays, and becomes ready if it opens a port for clients.
 func (t *Task) RefusesClients() bool {
-	return t.Desired == DesiredRun && t.Status.State == TaskStarting && t.Status.Listens == ListensOnLoopback
+	return t.IsWanted() && t.Status.State == TaskStarting && t.Status.Listens == ListensOnLoopback
 }
 
 // EndpointOwner returns the task at whose endpoint clients reach this one: itself, or the owner of a sidecar.
@@ -156,7 +156,7 @@ func (t *Task) EndpointOwner() TaskID { return cmp.Or(t.NetworkOf, t.ID) }
 
 // IsRefused reports whether a task is pending, because it has found no node or no address.
 func (t *Task) IsRefused() bool {
-	if t.Status.State != TaskPending {
+	if !t.IsPending() {
 		return false
 	}
 	code := ReasonOf(t.Reason)
@@ -350,5 +350,5 @@ type Endpoint struct {
 // HasStarted reports whether a task may have written to its mounts.
 func (t *Task) HasStarted() bool {
 	calledOff := t.Status.State == TaskShutdown && t.Status.ContainerID == ""
-	return !t.Status.State.Before(TaskStarting) && t.Status.State != TaskRejected && !calledOff
+	return !t.AwaitsStart() && t.Status.State != TaskRejected && !calledOff
 }

@@ -20,7 +20,7 @@ import (
 
 // passedEarly reports whether the container's health, at this path, is only waiting for the engine's first check.
 func (t task) passedEarly(c object, path ...string) bool {
-	return t.Status.State == api.TaskRunning && field[container.HealthStatus](c, path...) == container.Starting
+	return t.IsRunning() && field[container.HealthStatus](c, path...) == container.Starting
 }
 
 // completeHealth corrects the health in a container's details.
@@ -32,7 +32,7 @@ func (t task) completeHealth(c object) {
 
 // completeListedHealth corrects the health in an entry of the list of containers. Older engines have it only as text.
 func (t task) completeListedHealth(c object) {
-	if status, starting := strings.CutSuffix(field[string](c, "Status"), healthSuffix[container.Starting]); starting && t.Status.State == api.TaskRunning {
+	if status, starting := strings.CutSuffix(field[string](c, "Status"), healthSuffix[container.Starting]); starting && t.IsRunning() {
 		setField(c, status+healthSuffix[container.Healthy], "Status")
 	}
 	if t.passedEarly(c, "Health", "Status") {
@@ -68,7 +68,7 @@ func (s *Server) healthEvents(ctx context.Context, last *api.Snapshot, until tim
 		}
 		for id, t := range view.Tasks {
 			before := last.Tasks[id]
-			if t.NodeID != s.cfg.Node || t.Status.State != api.TaskRunning || before != nil && before.Status.State == api.TaskRunning {
+			if t.NodeID != s.cfg.Node || !t.IsRunning() || before != nil && before.IsRunning() {
 				continue
 			}
 			if e := s.healthEvent(ctx, task{t, view}); e != nil && matchesHealthEvent(filters, *e) {

@@ -135,7 +135,7 @@ func (s *Server) inspectNetwork(w http.ResponseWriter, r *http.Request) error {
 	view, shown := s.view(r.Context()), *cluster
 	shown.Containers = map[string]network.EndpointResource{}
 	for _, t := range view.Tasks {
-		runs := t.NodeID == s.cfg.Node && t.Status.ContainerID != "" && !t.Status.State.Terminal()
+		runs := t.NodeID == s.cfg.Node && t.Status.ContainerID != "" && t.IsLive()
 		if runs && (task{t, view}).networks(true)[shown.Name] != nil {
 			name, _ := s.cfg.Engine.NamesOf(t)
 			shown.Containers[t.Status.ContainerID] = network.EndpointResource{Name: name, EndpointID: string(t.ID), IPv4Address: task{t, view}.address()}

@@ -31,7 +31,7 @@ func ListRoutes(snap *api.Snapshot, now time.Time) []api.RouteEntry {
 		}
 	}
 	for _, t := range snap.Tasks {
-		if other := l.ready[t.ServiceID]; t.Endpoint.State == api.EndpointReady && (other == nil || t.CompareAge(other) > 0) {
+		if other := l.ready[t.ServiceID]; t.IsReady() && (other == nil || t.CompareAge(other) > 0) {
 			l.ready[t.ServiceID] = t
 		}
 	}
@@ -128,7 +128,7 @@ func (l *routeLister) doorProblem() string {
 		return ""
 	}
 	for _, t := range l.snap.Tasks {
-		if t.ServiceID == svc.ID && !t.Status.State.Terminal() {
+		if t.ServiceID == svc.ID && t.IsLive() {
 			return fmt.Sprintf("no entrance: the front door does not run on any node; see `orch why %s`", svc.Spec.Name)
 		}
 	}

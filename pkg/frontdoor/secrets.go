@@ -59,7 +59,7 @@ func hasDoor(snap *api.Snapshot, node api.NodeID) bool {
 		return false
 	}
 	for _, t := range snap.Tasks {
-		isWanted := t.Desired == api.DesiredRun && !t.HasEnded()
+		isWanted := t.IsWanted() && !t.HasEnded()
 		if t.Spec.Door && t.NodeID == node && isWanted {
 			return true
 		}

@@ -33,7 +33,7 @@ func (m *member) announceEmptied() error {
 // servesLostTask reports whether the state sends clients to a task of a node that has no interface for it.
 func servesLostTask(view *api.Snapshot, node api.NodeID, links map[api.TaskID]int) bool {
 	for id, t := range view.Tasks {
-		getsClients := t.Endpoint.State == api.EndpointReady && t.Spec.NetworkMode == ""
+		getsClients := t.IsReady() && t.Spec.NetworkMode == ""
 		if _, hasLink := links[id]; t.NodeID == node && getsClients && !hasLink {
 			return true
 		}

@@ -20,7 +20,7 @@ func Task(e *api.TaskEntry, name string) *swarm.Task {
 		ServiceID: string(e.ServiceID), Slot: e.Slot, NodeID: string(e.NodeID), DesiredState: DesiredState(&e.Task),
 		Status: swarm.TaskStatus{Timestamp: e.Status.At, State: swarm.TaskState(e.Status.State), Message: string(e.Status.State), Err: TaskError(&e.Task)},
 	}
-	if e.Status.State == api.TaskRunning {
+	if e.IsRunning() {
 		out.Status.Message = "started"
 	}
 	if e.Endpoint.Addr.IsValid() {
@@ -39,9 +39,9 @@ func Task(e *api.TaskEntry, name string) *swarm.Task {
 // DesiredState returns a task's desired state in Docker's terms.
 func DesiredState(t *api.Task) swarm.TaskState {
 	switch {
-	case t.Desired == api.DesiredRun:
+	case t.IsWanted():
 		return swarm.TaskStateRunning
-	case t.Desired == api.DesiredRemove && !t.Status.State.Terminal():
+	case t.Desired == api.DesiredRemove && t.IsLive():
 		return swarm.TaskStateRemove
 	}
 	return swarm.TaskStateShutdown

@@ -176,16 +176,16 @@ func serviceStatuses(snap *api.Snapshot) map[api.ServiceID]*swarm.ServiceStatus 
 		all[id] = &swarm.ServiceStatus{DesiredTasks: uint64(cmp.Or(svc.Spec.MaxConcurrent, svc.Spec.Replicas))}
 	}
 	for _, t := range snap.Tasks {
-		svc, status, wanted := snap.Services[t.ServiceID], all[t.ServiceID], t.Desired == api.DesiredRun
+		svc, status, wanted := snap.Services[t.ServiceID], all[t.ServiceID], t.IsWanted()
 		switch {
 		case svc == nil || svc.Spec.Mode.Job() && t.SpecVersion != svc.SpecVersion:
 			continue
-		case t.Status.State == api.TaskRunning && (!wanted || t.Endpoint.State == api.EndpointReady):
+		case t.IsRunning() && (!wanted || t.IsReady()):
 			status.RunningTasks++
 		case t.Completed(svc) && svc.Spec.Mode.Job():
 			status.CompletedTasks++
 		}
-		if svc.Spec.Mode.Global() && wanted && !t.Status.State.Terminal() {
+		if svc.Spec.Mode.Global() && wanted && t.IsLive() {
 			status.DesiredTasks++
 		}
 	}

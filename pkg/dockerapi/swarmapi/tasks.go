@@ -56,7 +56,7 @@ func taskMatches(snap *api.Snapshot, t *api.Task, f dialect.Filters) bool {
 	svc := snap.Services[t.ServiceID]
 	var labels map[string]string
 	switch {
-	case svc == nil && t.Status.State.Terminal() && !snap.AwaitsRemoval(t), svc != nil && isOwn(svc) && len(f["service"]) == 0:
+	case svc == nil && !t.IsLive() && !snap.AwaitsRemoval(t), svc != nil && isOwn(svc) && len(f["service"]) == 0:
 		return false
 	case len(f["_up-to-date"]) > 0 && (svc == nil || t.SpecVersion < svc.SpecVersion):
 		return false
@@ -120,13 +120,12 @@ func taskName(svc *api.Service, t *api.Task) string {
 
 // desiredState returns Swarm's desired state of a task. svc is nil if it was removed.
 func desiredState(svc *api.Service, t *api.Task) swarm.TaskState {
-	runs := t.Desired == api.DesiredRun && !t.Status.State.Terminal()
 	switch {
 	case svc == nil:
 		return swarm.TaskStateRemove
-	case svc.Spec.Mode.Job() && svc.Spec.Job == nil && t.SpecVersion >= svc.SpecVersion && (runs || t.Completed(svc)):
+	case svc.Spec.Mode.Job() && svc.Spec.Job == nil && t.SpecVersion >= svc.SpecVersion && (t.IsActive() || t.Completed(svc)):
 		return swarm.TaskStateComplete
-	case runs:
+	case t.IsActive():
 		return swarm.TaskStateRunning
 	}
 	return swarm.TaskStateShutdown
@@ -162,17 +161,17 @@ func (v *taskView) task(t *api.Task) (_ *swarm.Task, err error) {
 	if t.Status.At.IsZero() {
 		out.UpdatedAt, out.Status.Timestamp = t.CreatedAt, t.CreatedAt
 	}
-	if t.Status.State == api.TaskRunning && t.Desired == api.DesiredRun && t.Endpoint.State != api.EndpointReady {
+	if t.IsUp() && !t.IsReady() {
 		out.Status.State, out.Status.Message = swarm.TaskStateStarting, string(swarm.TaskStateStarting) // proxies send requests to running tasks
 	}
-	if svc == nil && t.Status.State.Terminal() {
+	if svc == nil && !t.IsLive() {
 		out.Status.State = swarm.TaskStateRemove // see taskMatches
 	}
 	out.Status.Message = cmp.Or(stateMessages[out.Status.State], out.Status.Message)
 	if svc != nil && svc.Spec.Mode.Job() {
 		out.JobIteration = &swarm.Version{Index: uint64(t.SpecVersion)}
 	}
-	if svc != nil && t.Status.State == api.TaskRunning {
+	if svc != nil && t.IsRunning() {
 		out.Status.PortStatus.Ports = hostPorts(svc, t)
 	}
 	if out.Spec, err = v.spec(t); err != nil {
@@ -206,7 +205,7 @@ func hostPorts(svc *api.Service, t *api.Task) []swarm.PortConfig {
 // attachments returns a task's networks. An ended task has no address there, because its successor may have it.
 func (v *taskView) attachments(t *api.Task) (list []swarm.NetworkAttachment, _ error) {
 	var addresses []netip.Prefix
-	if t.Endpoint.Addr.IsValid() && t.Endpoint.State != api.EndpointGone {
+	if t.HasAddress() {
 		addresses = []netip.Prefix{inPool(v.snap, t.Endpoint.Addr)}
 	}
 	for _, n := range networksOf(v.snap, t, func(*api.Snapshot) *api.Network { return v.ingress }) {

@@ -57,7 +57,7 @@ func (m *Manager) mayServe(ctx context.Context, r *certs.Revocation) bool {
 	}
 	for _, t := range snap.Tasks {
 		node := snap.Nodes[t.NodeID]
-		if !t.Spec.Door || t.Endpoint.State != api.EndpointReady {
+		if !t.Spec.Door || !t.IsReady() {
 			continue
 		}
 		if node == nil || node.State != api.NodeReady {

@@ -70,7 +70,7 @@ func callOffStarts(snap *api.Snapshot, now time.Time) (changes []api.Change) {
 	for _, t := range api.Sorted(snap.Tasks) {
 		svc, state := snap.Services[t.ServiceID], t.Status.State
 		hasData := slices.ContainsFunc(t.Spec.Mounts, func(m api.Mount) bool { return m.NamedVolume() && !m.Shared })
-		starts := t.Desired == api.DesiredRun && (state == api.TaskAssigned || state == api.TaskPreparing)
+		starts := t.IsWanted() && (state == api.TaskAssigned || state == api.TaskPreparing)
 		if starts && hasData && t.Slot != 0 && t.Spec.Attended == nil && svc != nil && !svc.Spec.Mode.Job() {
 			next := *t
 			next.Desired, next.Reason = api.DesiredStop, "the cluster was restored or recovered during its start"

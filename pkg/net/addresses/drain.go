@@ -38,8 +38,8 @@ func (d *drain) delays(view *api.Snapshot, self api.NodeID, now time.Time) bool 
 // tasksMove reports whether a task of the node still gets new connections, or a task is about to get its first.
 func tasksMove(view *api.Snapshot, node api.NodeID) bool {
 	for _, t := range view.Tasks {
-		ready := t.Endpoint.State == api.EndpointReady
-		if ready && t.NodeID == node || !ready && t.Desired == api.DesiredRun && t.NodeID != "" && !t.Status.State.Terminal() {
+		ready := t.IsReady()
+		if ready && t.NodeID == node || !ready && t.IsWanted() && t.NodeID != "" && t.IsLive() {
 			return true
 		}
 	}

@@ -24,15 +24,15 @@ func hostPorts(view *api.Snapshot, addr netip.Addr, self api.NodeID) (answered m
 			if !p.Host || (p.OnlyAt().IsValid() && p.OnlyAt() != addr) {
 				continue
 			}
-			port, runs := fmt.Sprintf("%d/%s", p.Published, p.Protocol), !t.Status.State.Terminal()
-			if runs && t.Endpoint.State == api.EndpointReady {
+			port, runs := fmt.Sprintf("%d/%s", p.Published, p.Protocol), t.IsLive()
+			if runs && t.IsReady() {
 				if answered[t.NodeID] == nil {
 					answered[t.NodeID] = make(portSet)
 				}
 				answered[t.NodeID][port] = true
 			}
 			if first, seen := coming[port]; t.NodeID == self {
-				coming[port] = (first || !seen) && runs && t.Desired == api.DesiredRun && t.Status.State != api.TaskPending
+				coming[port] = (first || !seen) && runs && t.IsWanted() && !t.IsPending()
 			}
 		}
 	}

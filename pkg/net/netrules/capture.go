@@ -58,7 +58,7 @@ func captured(snap *api.Snapshot, name string) ([]*api.Task, error) {
 		tasks = find.Tasks(snap, svc.ID)
 	}
 	tasks = slices.DeleteFunc(tasks, func(t *api.Task) bool {
-		return t.Status.State.Terminal() || t.Status.State.Before(api.TaskStarting) || snap.Nodes[t.NodeID] == nil
+		return !t.IsLive() || t.AwaitsStart() || snap.Nodes[t.NodeID] == nil
 	})
 	if len(tasks) == 0 {
 		return nil, api.Errorf(api.CodeConflict, "no task of %s runs: `orch why %[1]s` has the reason", shell.Word(name))

@@ -112,7 +112,7 @@ func (p *ports) judge(r round) map[api.FrontendKey]map[netip.Addr]loadbalancer.V
 func (p *ports) follow(view *api.Snapshot, plan *api.NetworkPlan) {
 	tasks := make(map[netip.Addr]*api.Task, len(view.Tasks))
 	for _, t := range view.Tasks {
-		if t.Endpoint.Addr.IsValid() && t.Endpoint.State != api.EndpointGone {
+		if t.HasAddress() {
 			tasks[t.Endpoint.Addr] = t
 		}
 	}

@@ -80,7 +80,7 @@ func ejectedTasks(snap *api.Snapshot, reports []nodeReport) (list []*ejected) {
 	for _, r := range reports {
 		for _, e := range r.Now {
 			t := snap.Tasks[e.Task]
-			if t == nil || t.Endpoint.State != api.EndpointReady || snap.Nodes[t.NodeID] == nil {
+			if t == nil || !t.IsReady() || snap.Nodes[t.NodeID] == nil {
 				continue
 			}
 			if tasks[t.ID] == nil {

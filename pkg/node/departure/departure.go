@@ -156,8 +156,7 @@ func (n Node) whyKept() string {
 		return ""
 	}
 	for _, t := range api.Sorted(view.Tasks) {
-		runs := t.Desired == api.DesiredRun && !t.Status.State.Terminal()
-		if t.NodeID == n.ID && runs && api.ReasonOf(t.Reason) == api.ReasonKept {
+		if t.NodeID == n.ID && t.IsActive() && api.ReasonOf(t.Reason) == api.ReasonKept {
 			return fmt.Sprintf("waiting for a suitable node: %s %s. Change or scale down its service, or use `orch leave --force`", view.TaskName(t), t.Reason)
 		}
 	}
@@ -194,7 +193,7 @@ func stranded(view *api.Snapshot, self api.NodeID) []*api.Task {
 			return true
 		}
 		mounts := slices.ContainsFunc(t.Spec.Mounts, func(m api.Mount) bool { return m.NamedVolume() })
-		return t.NodeID != self || t.Desired != api.DesiredRun || t.Status.State.Terminal() || !mounts || !waits[slot{t.ServiceID, t.Slot}]
+		return t.NodeID != self || !t.IsActive() || !mounts || !waits[slot{t.ServiceID, t.Slot}]
 	})
 }
 

@@ -35,7 +35,7 @@ func planRehearsal(snap *api.Snapshot) ([]api.Change, error) {
 	mark, err := api.Rehearsals.Put(snap, api.RehearsalName, &api.Rehearsal{Began: time.Now().UTC()})
 	snap, changes = snap.With(mark), append(changes, mark...)
 	for _, t := range api.Sorted(snap.Tasks) {
-		if svc := snap.Services[t.ServiceID]; svc != nil && snap.Withholds(svc) && t.Status.State == api.TaskPending {
+		if svc := snap.Services[t.ServiceID]; svc != nil && snap.Withholds(svc) && t.IsPending() {
 			changes = append(changes, api.DeleteTask(t))
 		}
 	}
@@ -50,7 +50,7 @@ func planIsolation(snap *api.Snapshot) ([]api.Change, error) {
 	}
 	snap = snap.With(changes)
 	for _, t := range api.Sorted(snap.Tasks) {
-		if t.Status.State == api.TaskPending && snap.BreaksIsolation(&t.Spec) != "" {
+		if t.IsPending() && snap.BreaksIsolation(&t.Spec) != "" {
 			changes = append(changes, api.DeleteTask(t))
 		}
 	}

@@ -82,7 +82,7 @@ func (o *observed) countUnmeasured(stored *api.Snapshot, usage *api.ClusterUsage
 	o.lost, o.unknown = make(map[api.ServiceID]int), make(map[api.ServiceID]int)
 	for _, t := range o.snap.Tasks {
 		switch n := o.snap.Nodes[t.NodeID]; {
-		case n == nil, t.Status.State != api.TaskRunning, measured[n.ID]:
+		case n == nil, !t.IsRunning(), measured[n.ID]:
 		case stored.Nodes[n.ID].State != api.NodeReady: // the task counts nowhere
 		case n.State == api.NodeReady:
 			o.unknown[t.ServiceID]++

@@ -84,7 +84,7 @@ type runningImage struct {
 func runningImages(snap *api.Snapshot) map[runningImage]bool {
 	running := map[runningImage]bool{}
 	for _, t := range snap.Tasks {
-		if n := snap.Nodes[t.NodeID]; t.Status.State == api.TaskRunning && n != nil && n.State == api.NodeReady && !n.Info.EngineSilent {
+		if n := snap.Nodes[t.NodeID]; t.IsRunning() && n != nil && n.State == api.NodeReady && !n.Info.EngineSilent {
 			running[runningImage{t.Spec.NamedPin(), n.ID}] = true
 		}
 	}

@@ -57,7 +57,7 @@ func countWithLists(snap *api.Snapshot) *demand {
 func presentTasks(snap *api.Snapshot) map[api.ServiceID]int {
 	tasks := make(map[api.ServiceID]int, len(snap.Services))
 	for _, t := range snap.Tasks {
-		if t.Endpoint.Addr.IsValid() && t.Endpoint.State != api.EndpointGone {
+		if t.HasAddress() {
 			tasks[t.ServiceID]++
 		}
 	}

@@ -232,7 +232,7 @@ func blocked(snap *api.Snapshot, name Name, settings *api.HTTPSettings) string {
 // hasDoor reports whether a front door can answer the authority.
 func hasDoor(snap *api.Snapshot) bool {
 	for _, t := range snap.Tasks {
-		if t.Spec.Door && t.Endpoint.State == api.EndpointReady {
+		if t.Spec.Door && t.IsReady() {
 			return true
 		}
 	}

@@ -45,7 +45,7 @@ func anonymousTargets(spec *api.ServiceSpec, tasks []*api.Task) (targets []strin
 		}
 	}
 	for _, t := range tasks {
-		if isLive(t) {
+		if t.IsLive() {
 			targets = append(targets, t.Status.AnonymousData().All()...)
 		}
 	}

@@ -54,7 +54,7 @@ func (p *Plan) foresee(r *rehearsal) *forecast {
 		return cmp.Or(cmp.Compare(a.round, b.round), cmp.Compare(b.verb, a.verb), f.compareTasks(a.task, b.task))
 	})
 	for _, t := range f.snap.Tasks {
-		if isLive(t) && f.concerned[t.ServiceID] != nil {
+		if t.IsLive() && f.concerned[t.ServiceID] != nil {
 			f.live[t.ServiceID] = append(f.live[t.ServiceID], t)
 		}
 	}
@@ -212,12 +212,12 @@ func (f *forecast) waiting() (waiting []api.WaitingTask) {
 func (f *forecast) waitsByPlan(svc *api.Service, t *api.Task) bool {
 	nowhere := scheduler.Unplaceable(t) || orchestrator.Kept(t)
 	if svc != f.before.Services[svc.ID] {
-		return nowhere || t.Status.State == api.TaskPending
+		return nowhere || t.IsPending()
 	}
 	if !nowhere || (svc.Update.Running() && !slices.ContainsFunc(f.plan.Changes, changesNode)) {
 		return false
 	}
 	return !slices.ContainsFunc(f.plan.storedTasks()[svc.ID], func(was *api.Task) bool {
-		return was.SlotKey() == t.SlotKey() && (was.Status.State == api.TaskPending || orchestrator.Kept(was))
+		return was.SlotKey() == t.SlotKey() && (was.IsPending() || orchestrator.Kept(was))
 	})
 }

@@ -107,7 +107,7 @@ func usedNodes(snap *api.Snapshot, svc *api.Service) (nodes []api.NodeID) {
 	tasks := find.Tasks(snap, svc.ID)
 	for _, n := range LastNodes(snap, svc) {
 		hasStartedThere := func(t *api.Task) bool {
-			return t.NodeID == n.ID && (t.Status.ContainerID != "" || t.Status.State == api.TaskRunning)
+			return t.NodeID == n.ID && (t.Status.ContainerID != "" || t.IsRunning())
 		}
 		if slices.ContainsFunc(tasks, hasStartedThere) {
 			nodes = append(nodes, n.ID)

@@ -70,7 +70,7 @@ func (f *forecast) findSplits(services []*api.Service, uses []api.VolumeUse) {
 // down keeps its copies.
 func (f *forecast) holders() map[string][]string {
 	nodes := make(map[string][]string)
-	for c := range f.copiesIn(f.snap, func(t *api.Task) bool { return isLive(t) && t.Slot != 0 }) {
+	for c := range f.copiesIn(f.snap, func(t *api.Task) bool { return t.IsLive() && t.Slot != 0 }) {
 		if c.service == "" {
 			nodes[c.volume] = append(nodes[c.volume], f.hostname(c.node))
 		}
@@ -104,7 +104,7 @@ func (p *Plan) movableDatabases() (databases []*api.Service) {
 	if displaces {
 		services = api.Sorted(p.after.Services)
 	}
-	hasAnonymousData := func(t *api.Task) bool { return isLive(t) && t.Status.AnonymousData() != "" }
+	hasAnonymousData := func(t *api.Task) bool { return t.IsLive() && t.Status.AnonymousData() != "" }
 	for _, svc := range services {
 		if svc.Spec.Mode.Global() || !hasNoDataMount(&svc.Spec) {
 			continue
@@ -168,7 +168,7 @@ func (f *forecast) findLostSurvivors(svc *api.Service) {
 	kept := slices.DeleteFunc(slices.Clone(f.plan.storedTasks()[svc.ID]), func(t *api.Task) bool { return t.Slot > svc.Spec.Replicas })
 	outages := f.outages()
 	at := slices.IndexFunc(outages, func(o api.Outage) bool { return o.Service == svc.Spec.Name })
-	if at < 0 || slices.ContainsFunc(kept, serves) {
+	if at < 0 || slices.ContainsFunc(kept, (*api.Task).Serves) {
 		return
 	}
 	isUpdated := !f.before.Services[svc.ID].Spec.SameTasks(&svc.Spec) // that may be the fix

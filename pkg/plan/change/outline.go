@@ -135,7 +135,7 @@ func (p *Plan) whyRestarted(svc *api.Service, stops []*api.Task) string {
 	before := p.in.Snapshot
 	for _, t := range stops {
 		was := before.Tasks[t.ID]
-		if was != nil && was.Desired == api.DesiredRun && was.Moving == "" && orchestrator.Unfit(svc, before.Nodes[was.NodeID]) == "" {
+		if was != nil && was.IsWanted() && was.Moving == "" && orchestrator.Unfit(svc, before.Nodes[was.NodeID]) == "" {
 			if work, isForWork := strings.CutPrefix(t.Reason, "stopped for "); isForWork {
 				return fmt.Sprintf("%s stops for %s", before.TaskName(was), work)
 			}

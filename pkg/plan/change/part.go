@@ -193,7 +193,7 @@ func (pt *part) needsWhole(r *rehearsal, changes []api.Change) bool {
 	}
 	isMirror := func(m api.Mount) bool { return mirrors[m.Source] != nil }
 	for _, t := range r.snap.Tasks {
-		if svc := r.snap.Services[t.ServiceID]; svc != nil && t.Status.State == api.TaskPending && slices.ContainsFunc(svc.Spec.Task.Mounts, isMirror) {
+		if svc := r.snap.Services[t.ServiceID]; svc != nil && t.IsPending() && slices.ContainsFunc(svc.Spec.Task.Mounts, isMirror) {
 			return true
 		}
 	}

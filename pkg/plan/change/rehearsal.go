@@ -157,15 +157,11 @@ func (r *rehearsal) newTaskID() api.TaskID {
 func ServingIn(snap *api.Snapshot) map[api.ServiceID]bool {
 	serving := make(map[api.ServiceID]bool)
 	for _, t := range snap.Tasks {
-		if serves(t) {
+		if t.Serves() {
 			serving[t.ServiceID] = true
 		}
 	}
 	return serving
-}
-
-func serves(t *api.Task) bool {
-	return t.Endpoint.State == api.EndpointReady && t.Status.State == api.TaskRunning
 }
 
 // obey has the nodes do what the leader wants, and report it.
@@ -173,7 +169,7 @@ func (r *rehearsal) obey(round int) {
 	reports := append(volume.ObeyMirrors(r.snap, r.now), volume.ObeyImports(r.snap)...)
 	for _, t := range r.snap.Tasks {
 		node := r.snap.Nodes[t.NodeID]
-		if node == nil || node.State != api.NodeReady || node.Info.EngineSilent || t.Status.State == api.TaskPending || volume.AwaitsMirror(r.snap, t) {
+		if node == nil || node.State != api.NodeReady || node.Info.EngineSilent || t.IsPending() || volume.AwaitsMirror(r.snap, t) {
 			continue
 		}
 		if t.Absent() {
@@ -213,7 +209,7 @@ func (r *rehearsal) report(t *api.Task) api.TaskStatus {
 		status.State, status.Removed = api.TaskShutdown, true
 	case status.State == api.TaskAssigned && r.cannotStart != nil && r.cannotStart(t):
 	case r.stillMigrates(t):
-	case t.Desired == api.DesiredRun && r.completes(t):
+	case t.IsWanted() && r.completes(t):
 		status.State, status.Removed = api.TaskComplete, true
 	default:
 		status.State = api.TaskRunning

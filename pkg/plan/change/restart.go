@@ -66,7 +66,7 @@ func isHeldByUser(svc *api.Service) bool {
 
 // runningTasks returns the tasks of a service that run and should keep running, by slot.
 func (p *Plan) runningTasks(svc *api.Service) []*api.Task {
-	tasks := slices.DeleteFunc(p.tasksOf(svc.ID), func(t *api.Task) bool { return t.Desired != api.DesiredRun || t.Status.State != api.TaskRunning })
+	tasks := slices.DeleteFunc(p.tasksOf(svc.ID), func(t *api.Task) bool { return !t.IsUp() })
 	slices.SortFunc(tasks, func(a, b *api.Task) int { return cmp.Or(cmp.Compare(a.Slot, b.Slot), a.CompareAge(b)) })
 	return tasks
 }
@@ -113,11 +113,11 @@ func (e Restart) named(snap *api.Snapshot) (services []*api.Service, tasks map[a
 // replaceable reports whether a task runs, or is the last one of a slot that has no other. A job runs again only as a whole.
 func replaceable(snap *api.Snapshot, t *api.Task) bool {
 	svc := snap.Services[t.ServiceID]
-	if svc == nil || !t.Status.State.Terminal() {
-		return (svc != nil || t.IsRunningMigration()) && t.Desired == api.DesiredRun
+	if svc == nil || t.IsLive() {
+		return (svc != nil || t.IsRunningMigration()) && t.IsWanted()
 	}
 	other := func(o *api.Task) bool {
-		return o.SlotKey() == t.SlotKey() && (o.CompareAge(t) > 0 || !o.Status.State.Terminal())
+		return o.SlotKey() == t.SlotKey() && (o.CompareAge(t) > 0 || o.IsLive())
 	}
 	return !svc.Spec.Mode.Job() && t.Spec.Attended == nil && orchestrator.HasSlot(snap, svc, t) && !slices.ContainsFunc(find.Tasks(snap, svc.ID), other)
 }

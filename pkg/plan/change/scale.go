@@ -94,7 +94,7 @@ func (p *Plan) reopenSlots() {
 			continue
 		}
 		for _, t := range p.tasksOf(svc.ID) {
-			if t.Status.State.Terminal() && !orchestrator.HasSlot(p.after, old, t) && orchestrator.HasSlot(p.after, svc, t) {
+			if !t.IsLive() && !orchestrator.HasSlot(p.after, old, t) && orchestrator.HasSlot(p.after, svc, t) {
 				next := *t
 				next.Moving = api.ReasonSlotAdded.Text()
 				changes = append(changes, api.Change{Task: &next})

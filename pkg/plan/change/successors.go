@@ -50,7 +50,7 @@ func wantsNode(svc *api.Service) bool {
 	return svc.Spec.Job == nil && svc.Spec.OnAddressChange == nil && (svc.Spec.Mode.Global() || svc.Spec.Replicas > 0)
 }
 
-func hasNode(t *api.Task) bool { return t.Status.State != api.TaskPending }
+func hasNode(t *api.Task) bool { return !t.IsPending() }
 
 // takesPlace reports whether a new service has the image, a volume, a published port or a host name of an old one.
 func takesPlace(next, old *api.ServiceSpec) bool {

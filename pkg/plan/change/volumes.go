@@ -24,7 +24,7 @@ type volumeCopy struct {
 // task has them already, or inherits them.
 func (f *forecast) copiesOf(t *api.Task) (copies []volumeCopy) {
 	node := f.before.Nodes[t.NodeID]
-	if node == nil || t.Status.State == api.TaskPending {
+	if node == nil || t.IsPending() {
 		return nil
 	}
 	for i := range t.Spec.Mounts {
@@ -61,15 +61,13 @@ func (f *forecast) copiesIn(snap *api.Snapshot, match func(*api.Task) bool) map[
 	return copies
 }
 
-func isLive(t *api.Task) bool { return !t.Status.State.Terminal() }
-
 // volumes lists the copies that new tasks open, and those that no task uses in the end.
 func (f *forecast) volumes() (uses []api.VolumeUse) {
 	if len(f.events) == 0 {
 		return nil
 	}
 	existed := f.copiesIn(f.before, func(t *api.Task) bool { return !t.Status.Removed })
-	used := f.copiesIn(f.snap, isLive)
+	used := f.copiesIn(f.snap, (*api.Task).IsLive)
 	listed := make(map[api.VolumeUse]bool)
 	for _, e := range f.events {
 		for _, c := range f.copiesOf(e.task) {

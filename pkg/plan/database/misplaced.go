@@ -286,7 +286,7 @@ func (s *State) MisplacedOf(svc *api.Service) (all []*Misplaced) {
 		return nil
 	}
 	for _, t := range s.lastReady(svc) {
-		isCurrent := !t.Status.State.Terminal() || reflect.DeepEqual(t.Spec.Mounts, svc.Spec.Task.Mounts)
+		isCurrent := t.IsLive() || reflect.DeepEqual(t.Spec.Mounts, svc.Spec.Task.Mounts)
 		if m := MisplacedIn(t); m != nil && isCurrent {
 			all = append(all, m)
 		}
@@ -312,7 +312,7 @@ func (s *State) lastReady(svc *api.Service) []*api.Task {
 	}
 	tasks := slices.SortedFunc(maps.Values(s.ready[svc.ID]), (*api.Task).CompareAge)
 	return slices.DeleteFunc(tasks, func(t *api.Task) bool {
-		return t.Status.State.Terminal() && (t.Slot == 0 || t.Slot > svc.Spec.Replicas)
+		return !t.IsLive() && (t.Slot == 0 || t.Slot > svc.Spec.Replicas)
 	})
 }
 
@@ -322,5 +322,5 @@ func lasts(svc *api.Service) bool {
 }
 
 func hasBeenReady(t *api.Task) bool {
-	return t.Status.State == api.TaskRunning || !t.ReadySince.IsZero()
+	return t.IsRunning() || !t.ReadySince.IsZero()
 }

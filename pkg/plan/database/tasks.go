@@ -39,7 +39,7 @@ func (s *State) list() {
 	s.listed = true
 	last, pending := map[slot]*api.Task{}, map[slot]*api.Task{}
 	for _, t := range s.snap.Tasks {
-		if t.Status.State == api.TaskPending {
+		if t.IsPending() {
 			pending[slotOf(t)] = t
 			continue
 		}
@@ -66,7 +66,7 @@ func (s *State) list() {
 // goesOn reports whether a task runs, or has a successor without a break. next is the slot's pending task, or nil.
 // The orchestrator creates a successor no later than it notes the end.
 func goesOn(t, next *api.Task) bool {
-	if !t.Status.State.Terminal() || t.EndedAt.IsZero() {
+	if t.IsLive() || t.EndedAt.IsZero() {
 		return true
 	}
 	return next != nil && !next.CreatedAt.After(t.EndedAt)
@@ -163,7 +163,7 @@ func (s *State) mayWrite(t *api.Task, dir Directory, on *api.Node) bool {
 	case s.Scope(dir) != Shared:
 		return false
 	}
-	return !t.Status.State.Terminal() || s.snap.AwaitsRemoval(t)
+	return t.IsLive() || s.snap.AwaitsRemoval(t)
 }
 
 // rivals returns the directory of t on a node, and the other servers with that directory on any node. It returns

@@ -119,8 +119,8 @@ func Supersedes(t, other *api.Task) bool {
 	if other == nil {
 		return true
 	}
-	if ended := t.Status.State.Terminal(); ended != other.Status.State.Terminal() {
-		return !ended
+	if t.IsLive() != other.IsLive() {
+		return t.IsLive()
 	}
 	return t.Meta.Created > other.Meta.Created
 }

@@ -22,7 +22,7 @@ func CheckEvacuation(snap *api.Snapshot, node *api.Node) error {
 func (s *State) unheld(node *api.Node) (lost []string) {
 	for _, t := range api.Sorted(s.snap.Tasks) {
 		svc := s.snap.Services[t.ServiceID]
-		if svc == nil || t.NodeID != node.ID || t.Status.State.Terminal() {
+		if svc == nil || t.NodeID != node.ID || !t.IsLive() {
 			continue
 		}
 		targets := t.Status.AnonymousData().All()

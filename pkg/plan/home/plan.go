@@ -65,7 +65,7 @@ func lastStarted(snap *api.Snapshot) []*api.Task {
 
 // hasWorked reports whether a task has been ready, or has done its work.
 func hasWorked(t *api.Task) bool {
-	return t.Status.State == api.TaskRunning || t.Status.State == api.TaskComplete || !t.ReadySince.IsZero()
+	return t.IsRunning() || t.Status.State == api.TaskComplete || !t.ReadySince.IsZero()
 }
 
 // followTask returns a service's homes after the newest task of a slot has started. It does not change homes.
@@ -77,7 +77,7 @@ func (s *State) followTask(homes []Home, svc *api.Service, t *api.Task) []Home {
 	if isLeaving || isTemporary {
 		return homes
 	}
-	if t.Status.State == api.TaskRunning {
+	if t.IsRunning() {
 		homes = withoutEnded(homes, svc, t)
 	}
 	for _, next := range s.homesOfTask(svc, t) {
@@ -88,7 +88,7 @@ func (s *State) followTask(homes []Home, svc *api.Service, t *api.Task) []Home {
 		case at < 0 && (!t.Status.Removed || !next.IsAnonymous()):
 			homes = sortedHomes(append(slices.Clone(homes), next))
 		case at < 0, homes[at] == next:
-		case t.Status.State == api.TaskRunning, homes[at].Node != node.ID && (homes[at].Abandoned || hasWorked(t) && s.chosenNode(svc, homes[at]) == node.ID):
+		case t.IsRunning(), homes[at].Node != node.ID && (homes[at].Abandoned || hasWorked(t) && s.chosenNode(svc, homes[at]) == node.ID):
 			homes = slices.Clone(homes)
 			homes[at] = next
 		}

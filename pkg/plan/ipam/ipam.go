@@ -120,7 +120,7 @@ func (p *planner) assignVIPs(pool *pool) {
 func (p *planner) waiting() []*api.Task {
 	tasks := map[api.TaskID]*api.Task{}
 	for id, t := range p.snap.Tasks {
-		if t.Desired == api.DesiredRun && t.Status.State == api.TaskPending && t.Spec.NetworkMode == "" {
+		if t.IsWanted() && t.IsPending() && t.Spec.NetworkMode == "" {
 			tasks[id] = t
 		}
 	}

@@ -112,7 +112,7 @@ func neighbour(snap *api.Snapshot, service *api.Service, port api.Port) (*api.No
 	for _, t := range snap.Tasks {
 		svc := snap.Services[t.ServiceID]
 		switch {
-		case svc == nil || t.Desired != api.DesiredRun || t.Status.State == api.TaskPending || t.HasEnded():
+		case svc == nil || !t.IsWanted() || t.IsPending() || t.HasEnded():
 		case svc.ID == service.ID:
 			stays[t.NodeID] = stays[t.NodeID] || t.Spec.Same(service.Spec.Task)
 		case slices.ContainsFunc(svc.Spec.Ports, same):

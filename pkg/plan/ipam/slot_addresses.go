@@ -30,7 +30,7 @@ func keeps(t *api.Task) bool {
 }
 
 // placed reports whether a task has got an address and a node.
-func placed(t *api.Task) bool { return t.Status.State != api.TaskPending && t.Endpoint.Addr.IsValid() }
+func placed(t *api.Task) bool { return !t.IsPending() && t.Endpoint.Addr.IsValid() }
 
 // outlivesNode reports whether a task may still run on a removed node.
 func outlivesNode(snap *api.Snapshot, t *api.Task) bool {

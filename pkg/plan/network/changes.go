@@ -135,7 +135,7 @@ func traitsOf(view *api.Snapshot, t *api.Task) *traits {
 	}
 	return &traits{
 		service: t.ServiceID, serviceName: t.ServiceName, slot: t.Slot, version: t.SpecVersion, node: t.NodeID, networks: t.Networks,
-		addr: t.Endpoint.Addr, endpoint: t.Endpoint.State, rank: rankOf(t), live: isLive(view, t), hasProcess: hasProcess(t),
+		addr: t.Endpoint.Addr, endpoint: t.Endpoint.State, rank: rankOf(t), live: isReachable(view, t), hasProcess: hasProcess(t),
 		promises: promises(view, view.Services[t.ServiceID], t, ByPort), successor: t.Successor, awaitsPeers: t.Status.AwaitsPeers,
 	}
 }

@@ -57,7 +57,7 @@ func (p *Planner) planFrontends(changed serviceSet) {
 // backends refuses its clients, unless they wait. Host ports exist only on nodes with a backend or a successor.
 // A port on an address that no machine has gets no frontend.
 func (in ingress) frontends(svc *api.Service, tasks []*api.Task, networks numbers) (list []frontend) {
-	view, live := in.view, liveTasks(in.view, tasks)
+	view, live := in.view, reachableTasks(in.view, tasks)
 	affinity := in.balance(svc).Affinity == api.AffinityClient
 	if svc.VIP.IsValid() {
 		list = append(list, frontend{service: svc.ID, Frontend: api.Frontend{
@@ -74,7 +74,7 @@ func (in ingress) frontends(svc *api.Service, tasks []*api.Task, networks number
 			continue
 		}
 		serving := filter(live, func(t *api.Task) bool {
-			return serves(t) && svc.Target(t, p) != 0 && (!p.Host || t.NodeID == in.node)
+			return takesOutsiders(t) && svc.Target(t, p) != 0 && (!p.Host || t.NodeID == in.node)
 		})
 		wait := portWait(view, svc, tasks, p, in.node)
 		if p.Host && len(serving) == 0 && wait == 0 {
@@ -184,7 +184,7 @@ func Suspected(tasks []*api.Task, node api.NodeID, suspects map[api.NodeID]bool)
 	for _, t := range tasks {
 		if suspects[t.NodeID] && t.NodeID != node {
 			out[t.ID] = true
-		} else if t.Endpoint.State == api.EndpointReady {
+		} else if t.IsReady() {
 			trusted = true
 		}
 	}

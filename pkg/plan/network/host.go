@@ -33,7 +33,7 @@ func networksWithNodes(view *api.Snapshot, svc *api.Service) (list []uint32) {
 
 // nodesNamed returns what the names of a service in the nodes' network stand for: the nodes whose tasks they reach.
 func nodesNamed(view *api.Snapshot, svc *api.Service, tasks []*api.Task) *api.Named {
-	live := filter(tasks, func(t *api.Task) bool { return !t.Endpoint.Addr.IsValid() && isLive(view, t) })
+	live := filter(tasks, func(t *api.Task) bool { return !t.Endpoint.Addr.IsValid() && isReachable(view, t) })
 	var addrs []netip.Addr
 	for _, t := range reached(live) {
 		addrs = append(addrs, view.Nodes[t.NodeID].Addr)

@@ -54,7 +54,7 @@ func (p *Planner) planZone(c changes) {
 	hosts := hostnames{&p.result.Zone, map[*api.Named]rank{}}
 	for _, id := range p.servicesOn(missing) {
 		svc := p.in.View.Services[id]
-		live := liveTasks(p.in.View, p.tasks.OfService(id))
+		live := reachableTasks(p.in.View, p.tasks.OfService(id))
 		p.addService(svc, live, missing)
 		hosts.addTasks(p.in.View, svc, live, p.networks, missing)
 	}
@@ -119,7 +119,7 @@ func (p *Planner) namedNetworks(id api.ServiceID) []uint32 {
 		return nil
 	}
 	list := append(p.networks.ofService(svc), networksWithNodes(p.in.View, svc)...)
-	for _, t := range liveTasks(p.in.View, p.tasks.OfService(id)) { // an old task stays on a network that its service has left
+	for _, t := range reachableTasks(p.in.View, p.tasks.OfService(id)) { // an old task stays on a network that its service has left
 		list = append(list, hostnameNetworks(p.in.View, t, p.networks)...)
 	}
 	return ascending(list)

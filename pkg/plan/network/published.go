@@ -59,7 +59,7 @@ func SocketsFor(f api.Frontend, local []netip.Prefix) (sockets []api.Listener) {
 func servicesInNodesNetwork(view *api.Snapshot, node api.NodeID) map[string]bool {
 	services := make(map[string]bool)
 	for _, t := range view.Tasks {
-		isHere := t.NodeID == node && !t.Status.State.Terminal()
+		isHere := t.NodeID == node && t.IsLive()
 		if isHere && t.Spec.NetworkMode == api.NetworkHost {
 			services[t.ServiceName] = true
 		}

@@ -24,7 +24,7 @@ func rankOf(t *api.Task) rank {
 	switch {
 	case t.Absent():
 		return rankAbsent
-	case t.Endpoint.State == api.EndpointReady:
+	case t.IsReady():
 		return rankReady
 	case t.Endpoint.State == api.EndpointDraining && t.Endpoint.Closed:
 		return rankClosed
@@ -52,27 +52,27 @@ func reached(tasks []*api.Task) []*api.Task {
 	return filter(tasks, func(t *api.Task) bool { return rankOf(t) == best })
 }
 
-// isLive reports whether a task runs, may still run without a successor, or is about to start.
-func isLive(view *api.Snapshot, t *api.Task) bool {
+// isReachable reports whether a task runs, may still run without a successor, or is about to start.
+func isReachable(view *api.Snapshot, t *api.Task) bool {
 	node := view.Nodes[t.NodeID]
 	if !HasAddr(node) || node.CountsAsDead() || t.Endpoint.State == api.EndpointGone {
 		return false
 	}
-	return t.Status.State != api.TaskPending && !t.HasEnded()
+	return !t.IsPending() && !t.HasEnded()
 }
 
-// liveTasks returns the live ones of some tasks that have an address, sorted by address.
-func liveTasks(view *api.Snapshot, tasks []*api.Task) []*api.Task {
-	return filter(located(view, tasks), func(t *api.Task) bool { return isLive(view, t) })
+// reachableTasks returns the live ones of some tasks that have an address, sorted by address.
+func reachableTasks(view *api.Snapshot, tasks []*api.Task) []*api.Task {
+	return filter(located(view, tasks), func(t *api.Task) bool { return isReachable(view, t) })
 }
 
-// serves reports whether a live task is ready or draining. Only such tasks get clients from outside.
-func serves(t *api.Task) bool {
-	return t.Endpoint.State == api.EndpointReady || t.Endpoint.State == api.EndpointDraining
+// takesOutsiders reports whether a reachable task is ready or draining. Only such tasks get clients from outside.
+func takesOutsiders(t *api.Task) bool {
+	return t.IsReady() || t.Endpoint.State == api.EndpointDraining
 }
 
 // MayServe reports whether a task can have clients from outside.
-func MayServe(view *api.Snapshot, t *api.Task) bool { return isLive(view, t) && serves(t) }
+func MayServe(view *api.Snapshot, t *api.Task) bool { return isReachable(view, t) && takesOutsiders(t) }
 
-// hasProcess reports whether a live task can accept or refuse a connection.
-func hasProcess(t *api.Task) bool { return serves(t) || !t.Status.State.Before(api.TaskStarting) }
+// hasProcess reports whether a reachable task can accept or refuse a connection.
+func hasProcess(t *api.Task) bool { return takesOutsiders(t) || !t.AwaitsStart() }

@@ -100,7 +100,7 @@ func reachOf(view *api.Snapshot, t *api.Task) *api.Reach {
 }
 
 func hasEndpoint(t *api.Task) bool {
-	return t.Endpoint.Addr.IsValid() && t.Endpoint.State != api.EndpointGone
+	return t.HasAddress()
 }
 
 // addressesOf returns the addresses at which each service can be called.
@@ -109,7 +109,7 @@ func addressesOf(view *api.Snapshot) map[api.ServiceID][]netip.Addr {
 	for _, t := range view.Tasks {
 		if svc := view.Services[t.ServiceID]; hasEndpoint(t) {
 			addrs[t.ServiceID] = append(addrs[t.ServiceID], t.Endpoint.Addr)
-		} else if svc != nil && svc.Spec.Task.NetworkMode == api.NetworkHost && isLive(view, t) {
+		} else if svc != nil && svc.Spec.Task.NetworkMode == api.NetworkHost && isReachable(view, t) {
 			addrs[t.ServiceID] = append(addrs[t.ServiceID], view.Nodes[t.NodeID].Addr)
 		}
 	}

@@ -49,11 +49,11 @@ func IsSilent(view *api.Snapshot, t *api.Task) bool {
 // A starting successor is spared, because it would refuse its clients or give them errors. But the members of a group
 // become ready only after they have reached each other, so a virtual IP spares it only for a while.
 func takeClients(view *api.Snapshot, tasks []*api.Task, way Way) bool {
-	isBackend := serves
+	isBackend := takesOutsiders
 	if way == ByVirtualIP {
 		isBackend = hasProcess
 	}
-	backends := reached(filter(tasks, func(t *api.Task) bool { return isLive(view, t) && isBackend(t) }))
+	backends := reached(filter(tasks, func(t *api.Task) bool { return isReachable(view, t) && isBackend(t) }))
 	return slices.ContainsFunc(backends, func(t *api.Task) bool {
 		switch rankOf(t) {
 		case rankStarting:
@@ -76,11 +76,11 @@ func promises(view *api.Snapshot, svc *api.Service, t *api.Task, way Way) bool {
 		return false
 	case t.Absent(): // the leader has created a successor, or there is none
 		return false
-	case t.Desired != api.DesiredRun:
+	case !t.IsWanted():
 		return t.Followed && (way != ByHostPort || !isDrained(view.Nodes[t.NodeID]))
-	case t.Status.State.Terminal(), t.Endpoint.State == api.EndpointGone: // the leader has yet to notice
+	case !t.IsLive(), t.Endpoint.State == api.EndpointGone: // the leader has yet to notice
 		return restarts(svc, t)
-	case serves(t) && view.Nodes[t.NodeID] == nil: // its node was removed
+	case takesOutsiders(t) && view.Nodes[t.NodeID] == nil: // its node was removed
 		return true
 	}
 	return t.Successor && t.Endpoint.State == api.EndpointPending && !t.IsRefused()
@@ -90,10 +90,10 @@ func promises(view *api.Snapshot, svc *api.Service, t *api.Task, way Way) bool {
 // network and its flows. New clients get other tasks, or wait as they would after the task's end.
 func Halting(view *api.Snapshot, t *api.Task) *api.Task {
 	halting := *t
-	if svc := view.Services[t.ServiceID]; svc != nil && t.Desired == api.DesiredRun {
+	if svc := view.Services[t.ServiceID]; svc != nil && t.IsWanted() {
 		halting.Desired, halting.Followed = api.DesiredStop, restarts(svc, t)
 	}
-	if serves(t) {
+	if takesOutsiders(t) {
 		halting.Endpoint.State, halting.Endpoint.Closed = api.EndpointDraining, true
 	}
 	return &halting
@@ -119,14 +119,14 @@ func holdsRequests(view *api.Snapshot, svc *api.Service, tasks []*api.Task) bool
 	return slices.ContainsFunc(tasks, func(t *api.Task) bool {
 		switch {
 		case t.Absent():
-			return isLive(view, t)
+			return isReachable(view, t)
 		case t.Desired == api.DesiredRemove:
 			return false
-		case t.Desired != api.DesiredRun:
+		case !t.IsWanted():
 			return svc.Update.Running()
-		case t.Status.State.Terminal(), t.Endpoint.State == api.EndpointGone:
+		case !t.IsLive(), t.Endpoint.State == api.EndpointGone:
 			return false
-		case t.Endpoint.State == api.EndpointReady:
+		case t.IsReady():
 			return svc.Update.Running()
 		}
 		return !t.IsRefused() && !followsFailure(t, tasks)

@@ -37,7 +37,7 @@ func (p *planner) removeTasks() []api.Change {
 }
 
 func isActive(t *task) bool {
-	return !t.deleted && t.Desired == api.DesiredRun && !t.Status.State.Terminal()
+	return !t.deleted && t.IsActive()
 }
 
 // stopOrder is the order in which removed services stop.

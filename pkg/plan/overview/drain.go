@@ -135,8 +135,8 @@ func occupiesNode(t *api.TaskEntry) bool {
 
 // leavesForDrain reports whether a task of a drained node still runs, or was stopped by neither an update nor a user.
 func leavesForDrain(t *api.TaskEntry) bool {
-	if t.Desired == api.DesiredRun {
-		return !t.Status.State.Terminal()
+	if t.IsWanted() {
+		return t.IsLive()
 	}
 	wasStopped := t.Status.State == api.TaskShutdown || !t.DrainingSince.IsZero()
 	return wasStopped && api.ReasonOf(t.Reason) == ""
@@ -162,13 +162,13 @@ func slotAround(svc *api.ServiceEntry, old *api.TaskEntry, tasks []*api.TaskEntr
 }
 
 func (d *Drain) judgeMove(s movingSlot, since api.Index) {
-	stillRuns := s.old.Desired == api.DesiredRun
+	stillRuns := s.old.IsWanted()
 	switch {
 	case slices.ContainsFunc(s.successors, s.settles), s.waitsForNode():
 		return
 	case stillRuns && !s.hasActiveSuccessor() && !s.hasGivenUp():
 		return // it is not its turn yet
-	case !stillRuns && !s.old.Status.State.Terminal() && len(s.successors) == 0:
+	case !stillRuns && s.old.IsLive() && len(s.successors) == 0:
 		return // it has its grace period
 	}
 	move := Move{Task: TaskName(s.old), Patience: s.svc.Spec.Deadline()}
@@ -200,7 +200,7 @@ func (s movingSlot) settles(t *api.TaskEntry) bool {
 	switch {
 	case t.NodeID == s.old.NodeID:
 		return true
-	case t.Status.State == api.TaskRunning && t.Endpoint.State == api.EndpointReady:
+	case t.Serves():
 		isBetweenCrashes := s.svc.Status.CrashLoops > 0 && slices.ContainsFunc(s.successors, hasFailed)
 		return !isBetweenCrashes
 	case t.Status.State == api.TaskComplete:
@@ -212,7 +212,7 @@ func (s movingSlot) settles(t *api.TaskEntry) bool {
 }
 
 func (s movingSlot) hasActiveSuccessor() bool {
-	return slices.ContainsFunc(s.successors, func(t *api.TaskEntry) bool { return !t.Status.State.Terminal() })
+	return slices.ContainsFunc(s.successors, func(t *api.TaskEntry) bool { return t.IsLive() })
 }
 
 // hasGivenUp reports whether the last successor has failed, and no other follows.
@@ -226,7 +226,7 @@ func (s movingSlot) waitsForNode() bool {
 	isSidecar := s.old.NetworkOf != ""
 	return slices.ContainsFunc(s.successors, func(t *api.TaskEntry) bool {
 		awaitsData := hasData && t.IsRefused()
-		awaitsOwner := isSidecar && t.Status.State == api.TaskPending
+		awaitsOwner := isSidecar && t.IsPending()
 		return awaitsData || awaitsOwner
 	})
 }

@@ -38,10 +38,10 @@ func TaskNote(t *api.TaskEntry) string {
 	if t.Absent() {
 		return t.Status.Message + "; the task goes on if it still runs when the node is back"
 	}
-	if t.NodeDown && t.Status.State != api.TaskPending && !t.Status.State.Terminal() {
+	if t.NodeDown && !t.IsPending() && t.IsLive() {
 		return LastReported
 	}
-	if t.Status.Message == "" && t.Status.State != api.TaskRunning {
+	if t.Status.Message == "" && !t.IsRunning() {
 		return t.Reason
 	}
 	return t.Status.Message

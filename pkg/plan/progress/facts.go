@@ -83,17 +83,16 @@ func (v *View) noteTimes(f *facts, svc *api.Service) {
 	var longestRun time.Duration
 	var newestReady time.Time
 	for _, t := range v.Tasks(svc) {
-		isWanted := t.Desired == api.DesiredRun && !t.Status.State.Terminal()
 		switch {
-		case t.Status.State == api.TaskPending:
+		case t.IsPending():
 			f.noNodeSince = latest(f.noNodeSince, t.CreatedAt, t.NotBefore)
 		case t.SpecVersion != svc.SpecVersion:
-			f.oldStarts = f.oldStarts || (isWanted && t.ReadySince.IsZero())
+			f.oldStarts = f.oldStarts || (t.IsActive() && t.ReadySince.IsZero())
 		case t.Completed(svc):
 			f.restsSince = latest(f.restsSince, t.EndedAt)
 		case t.Status.State == api.TaskFailed && !t.ReadySince.IsZero():
 			longestRun = max(longestRun, t.EndedAt.Sub(t.ReadySince))
-		case !isWanted:
+		case !t.IsActive():
 		case !t.ReadySince.IsZero():
 			newestReady = latest(newestReady, t.WorksSince())
 		case f.starting == nil || lastProgress(t).Before(lastProgress(f.starting)):
@@ -136,7 +135,7 @@ func (v *View) noteUseless(f *facts, svc *api.Service) {
 	}
 	mayBeEmptied := svc.Update != nil && database.RecognizeService(&svc.Spec).Starts()
 	for _, t := range v.Tasks(svc) {
-		if t.SpecVersion != svc.SpecVersion || t.Desired != api.DesiredRun {
+		if t.SpecVersion != svc.SpecVersion || !t.IsWanted() {
 			continue
 		}
 		if t.RefusesClients() {

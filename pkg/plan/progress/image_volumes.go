@@ -52,7 +52,7 @@ func declaredBy(t, next *api.Task) []string {
 
 // emptiedDatabase says that a database's new image has left the files behind; nil if it has not.
 func (v *View) emptiedDatabase(svc *api.Service, t *api.Task) *api.OutcomePart {
-	if t.Status.State != api.TaskRunning || svc.Update.IsRollback() {
+	if !t.IsRunning() || svc.Update.IsRollback() {
 		return nil
 	}
 	tasks := v.Tasks(svc)

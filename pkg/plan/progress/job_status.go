@@ -19,10 +19,10 @@ func jobStatus(snap *api.Snapshot, job *api.Service) api.ServiceStatus {
 		status.Job = string(run.State)
 		if t := snap.Tasks[run.Task]; t != nil {
 			status.Desired, status.MaxConcurrent = 1, 1
-			if t.Status.State == api.TaskRunning {
+			if t.IsRunning() {
 				status.Running = 1
 			}
-			if t.Status.State == api.TaskPending && owed {
+			if t.IsPending() && owed {
 				status.Reason, status.Unplaceable = t.Reason, scheduler.Unplaceable(t)
 			}
 		}

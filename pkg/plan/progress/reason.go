@@ -18,9 +18,8 @@ func staysOnPausedNode(svc *api.Service, t *api.Task, n *api.Node) bool {
 	if !svc.Spec.Mode.Global() || svc.Update.Running() || n == nil {
 		return false
 	}
-	runs := t.Desired == api.DesiredRun && t.Status.State == api.TaskRunning
 	isOld := t.SpecVersion != svc.SpecVersion && !t.Spec.Same(svc.Spec.Task)
-	return runs && isOld && n.Availability == api.AvailabilityPause
+	return t.IsUp() && isOld && n.Availability == api.AvailabilityPause
 }
 
 // explain adds the reason why a service has not converged: the problem of the newest task
@@ -63,7 +62,7 @@ func (v *View) explain(status *facts, svc *api.Service, current map[api.SlotKey]
 		if onLostNode(snap, t) {
 			why = t.Reason
 		}
-		if t.Status.State == api.TaskPending && t.Reason != "" {
+		if t.IsPending() && t.Reason != "" {
 			if newest == nil {
 				status.Reason = t.Reason
 			}
@@ -73,7 +72,7 @@ func (v *View) explain(status *facts, svc *api.Service, current map[api.SlotKey]
 			newest, status.Reason = t, snap.TaskName(t)+": "+why
 		}
 	}
-	outdated := func(t *api.Task) bool { return t.SpecVersion < svc.SpecVersion && !t.Status.State.Terminal() }
+	outdated := func(t *api.Task) bool { return t.SpecVersion < svc.SpecVersion && t.IsLive() }
 	if status.Reason == "" && slices.ContainsFunc(tasks, outdated) { // the update waits for a dependency
 		status.Reason = v.waits(svc)
 	}
@@ -83,7 +82,7 @@ func (v *View) explain(status *facts, svc *api.Service, current map[api.SlotKey]
 func holdUp(t *api.Task) string {
 	isStarting := t.Status.State == api.TaskStarting // with a message, its health check fails or no client can reach it
 	waits := t.Status.State == api.TaskPreparing && api.ReasonOf(t.Status.Message) == api.ReasonWaiting
-	if t.Desired == api.DesiredRun && (isStarting || waits) {
+	if t.IsWanted() && (isStarting || waits) {
 		return t.Status.Message
 	}
 	return ""
@@ -110,7 +109,7 @@ const slowStop = 5 * time.Second
 func stopping(snap *api.Snapshot, tasks []*api.Task, now time.Time) string {
 	for _, t := range tasks {
 		switch {
-		case t.Desired != api.DesiredStop || t.Status.State.Terminal():
+		case t.Desired != api.DesiredStop || !t.IsLive():
 		case t.Status.Message != "":
 			return "the old task of " + snap.TaskName(t) + ": " + t.Status.Message
 		case !t.DrainingSince.IsZero() && now.Sub(t.DrainingSince) > slowStop:
@@ -128,9 +127,9 @@ func AwaitsNetwork(snap *api.Snapshot, t *api.Task) string {
 	if !isReady || svc == nil || !n.CannotConnect(&svc.Spec.Task) {
 		return ""
 	}
-	starts := t.Desired == api.DesiredRun && t.Status.State.Before(api.TaskStarting) && t.Status.State != api.TaskPending
-	skipped := t.Desired == api.DesiredRun && svc.Spec.Mode.Global() && !svc.Update.Running()
-	isOutdated := t.Status.State == api.TaskRunning && t.SpecVersion < svc.SpecVersion
+	starts := t.IsWanted() && t.AwaitsStart() && !t.IsPending()
+	skipped := t.IsWanted() && svc.Spec.Mode.Global() && !svc.Update.Running()
+	isOutdated := t.IsRunning() && t.SpecVersion < svc.SpecVersion
 	stays := isOutdated && (skipped || t.Desired == api.DesiredDrain)
 	if !starts && !stays {
 		return ""

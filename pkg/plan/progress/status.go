@@ -82,9 +82,9 @@ func countSlots(snap *api.Snapshot, svc *api.Service, tasks []*api.Task, acked a
 	for _, t := range tasks {
 		slot := t.SlotKey()
 		switch {
-		case t.Status.State.Terminal(), spreading[slot] && t.IsRefused(): // nobody waits for a move that is postponed
+		case !t.IsLive(), spreading[slot] && t.IsRefused(): // nobody waits for a move that is postponed
 			continue
-		case t.Desired != api.DesiredRun:
+		case !t.IsWanted():
 			c.leaving++
 			c.stopping++
 			continue
@@ -95,13 +95,13 @@ func countSlots(snap *api.Snapshot, svc *api.Service, tasks []*api.Task, acked a
 		if onLostNode(snap, t) {
 			continue
 		}
-		if t.Status.State == api.TaskRunning {
+		if t.IsRunning() {
 			c.running[slot] = true
 		}
 		if upToDate(svc, t, acked) {
 			c.current[slot] = true
 		}
-		if serves(svc, t, acked) {
+		if countsAsReady(svc, t, acked) {
 			c.serving++
 		}
 	}
@@ -112,17 +112,15 @@ func countSlots(snap *api.Snapshot, svc *api.Service, tasks []*api.Task, acked a
 func rebalancedSlots(tasks []*api.Task) map[api.SlotKey]bool {
 	slots := map[api.SlotKey]bool{}
 	for _, t := range tasks {
-		if runs(t) && api.ReasonOf(t.Moving) == api.ReasonRebalanced {
+		if t.IsUp() && api.ReasonOf(t.Moving) == api.ReasonRebalanced {
 			slots[t.SlotKey()] = true
 		}
 	}
 	return slots
 }
 
-func runs(t *api.Task) bool { return t.Desired == api.DesiredRun && t.Status.State == api.TaskRunning }
-
 func isBeingRestarted(t *api.Task) bool {
-	return api.ReasonOf(t.Moving) == api.ReasonRestarted && !t.Status.State.Terminal()
+	return api.ReasonOf(t.Moving) == api.ReasonRestarted && t.IsLive()
 }
 
 func mustLeave(snap *api.Snapshot, svc *api.Service, t *api.Task) bool {
@@ -147,7 +145,7 @@ func (v *View) noteHold(f *facts, svc *api.Service) {
 	}
 	f.isOnHold = true
 	f.isSteady = slots.serving == len(slots.occupied) && surplus == 0 && slots.leaving == 0
-	isOldSingleton := func(t *api.Task) bool { return runs(t) && t.Spec.Singleton && t.SpecVersion < svc.SpecVersion }
+	isOldSingleton := func(t *api.Task) bool { return t.IsUp() && t.Spec.Singleton && t.SpecVersion < svc.SpecVersion }
 	f.isHeldAtOne = surplus < 0 && slices.ContainsFunc(tasks, isOldSingleton)
 }
 
@@ -156,12 +154,12 @@ func (v *View) noteHold(f *facts, svc *api.Service) {
 func withoutUnfinishedSuccessors(svc *api.Service, tasks []*api.Task) []*api.Task {
 	hasOld := map[api.SlotKey]bool{}
 	for _, t := range tasks {
-		if runs(t) && t.SpecVersion < svc.SpecVersion {
+		if t.IsUp() && t.SpecVersion < svc.SpecVersion {
 			hasOld[t.SlotKey()] = true
 		}
 	}
 	return slices.DeleteFunc(slices.Clone(tasks), func(t *api.Task) bool {
-		return hasOld[t.SlotKey()] && t.SpecVersion == svc.SpecVersion && !runs(t)
+		return hasOld[t.SlotKey()] && t.SpecVersion == svc.SpecVersion && !t.IsUp()
 	})
 }
 
@@ -169,7 +167,7 @@ func withoutUnfinishedSuccessors(svc *api.Service, tasks []*api.Task) []*api.Tas
 func onLostNode(snap *api.Snapshot, t *api.Task) bool {
 	n := snap.Nodes[t.NodeID]
 	isLost := n == nil || n.State == api.NodeDown
-	return t.NodeID != "" && t.Status.State == api.TaskRunning && isLost
+	return t.NodeID != "" && t.IsRunning() && isLost
 }
 
 // noteCanary adds the state of a canary that waits for its promotion.
@@ -183,13 +181,13 @@ func (v *View) noteCanary(status *api.ServiceStatus, svc *api.Service) {
 
 // upToDate reports whether a task serves, and runs the current spec.
 func upToDate(svc *api.Service, t *api.Task, acked api.Index) bool {
-	return t.SpecVersion == svc.SpecVersion && serves(svc, t, acked)
+	return t.SpecVersion == svc.SpecVersion && countsAsReady(svc, t, acked)
 }
 
-// serves reports whether every live node sends traffic to a task. A worker between two runs counts too, unless
+// countsAsReady reports whether every live node sends traffic to a task. A worker between two runs counts too, unless
 // something holds up the next run.
-func serves(svc *api.Service, t *api.Task, acked api.Index) bool {
-	getsClients := t.Status.State == api.TaskRunning && t.Endpoint.State == api.EndpointReady && t.Endpoint.Since <= acked
+func countsAsReady(svc *api.Service, t *api.Task, acked api.Index) bool {
+	getsClients := t.Serves() && t.Endpoint.Since <= acked
 	if getsClients {
 		return true
 	}

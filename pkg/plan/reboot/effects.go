@@ -78,7 +78,7 @@ func (p Planned) lacksOnlyMoved(tasks []*api.Task, moved []movedTask) bool {
 	lacks := len(open) > 0
 	for _, t := range tasks {
 		switch {
-		case t.HasEnded(), t.Desired != api.DesiredRun, p.runsOn(t):
+		case t.HasEnded(), !t.IsWanted(), p.runsOn(t):
 		case slices.ContainsFunc(open, func(m movedTask) bool { return m.sharesSlot(t) }):
 		case p.Concerns(t.NodeID): // the service spreads to the node again
 			lacks = true
@@ -99,15 +99,15 @@ func (p Planned) isReplaced(m movedTask, tasks []*api.Task) bool {
 
 // runsOn reports whether a task runs, and no reboot is about to stop it.
 func (p Planned) runsOn(t *api.Task) bool {
-	return p.runs(t) && t.Desired == api.DesiredRun && !p.Reboots(t.NodeID)
+	return p.runsOnReadyNode(t) && t.IsWanted() && !p.Reboots(t.NodeID)
 }
 
-func (p Planned) runs(t *api.Task) bool {
-	return t.Status.State == api.TaskRunning && volume.IsReady(p.snap, t.NodeID)
+func (p Planned) runsOnReadyNode(t *api.Task) bool {
+	return t.IsRunning() && volume.IsReady(p.snap, t.NodeID)
 }
 
 func (p Planned) hasServedLong(t *api.Task) bool {
-	return p.runs(t) && !ShutsDown(p.snap, t.NodeID) && p.now.Sub(t.ReadySince).Abs() >= recoveryTime
+	return p.runsOnReadyNode(t) && !ShutsDown(p.snap, t.NodeID) && p.now.Sub(t.ReadySince).Abs() >= recoveryTime
 }
 
 func tasksByService(snap *api.Snapshot) map[api.ServiceID][]*api.Task {

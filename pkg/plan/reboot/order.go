@@ -57,7 +57,7 @@ func HasDependencies(view *api.Snapshot, t *api.Task) bool {
 func IsNeeded(view *api.Snapshot, t *api.Task, ended []api.TaskID) bool {
 	dependencies := dependenciesIn(view)
 	for _, other := range view.Tasks {
-		runs := other.MayRun() && !other.Status.State.Before(api.TaskStarting)
+		runs := other.MayRun() && !other.AwaitsStart()
 		needs := runs && slices.Contains(dependencies.of(other.ServiceName), t.ServiceName)
 		switch {
 		case !needs, other.ServiceID == t.ServiceID:

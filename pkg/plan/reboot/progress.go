@@ -56,7 +56,7 @@ func HandoverLeft(in change.Input, id api.NodeID) string {
 func AwaitedMigration(snap *api.Snapshot, id api.NodeID) string {
 	for _, t := range api.Sorted(snap.Tasks) {
 		switch {
-		case t.NodeID != id, t.Status.State == api.TaskPending:
+		case t.NodeID != id, t.IsPending():
 		case t.IsRunningMigration():
 			return "it " + snap.WaitsForMigration(t)
 		case api.AwaitsMigration(t.Reason):
@@ -115,7 +115,7 @@ func mirrorAtWork(now, end *api.Snapshot, selected func(*api.Mirror) bool) strin
 // taskAtWork describes the first task that will serve, and does not yet. selected gets the previous task of its slot,
 // which may be nil. Of a service that was broken before the run, only the slots that have served count.
 func taskAtWork(now, end *api.Snapshot, selected func(previous *api.Task) bool) string {
-	serves := func(t *api.Task) bool { return t != nil && t.Endpoint.State == api.EndpointReady }
+	serves := func(t *api.Task) bool { return t != nil && t.IsReady() }
 	broken := lackedBefore(now)
 	for _, t := range api.Sorted(end.Tasks) {
 		if !serves(t) || serves(now.Tasks[t.ID]) {

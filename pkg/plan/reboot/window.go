@@ -133,7 +133,7 @@ func isToldToReboot(snap *api.Snapshot, id api.NodeID) bool {
 
 func runningOn(snap *api.Snapshot, id api.NodeID) (tasks []formerTask) {
 	for _, t := range api.Sorted(snap.Tasks) {
-		if t.NodeID == id && t.Status.State == api.TaskRunning {
+		if t.NodeID == id && t.IsRunning() {
 			tasks = append(tasks, formerTask{Service: t.ServiceID, Slot: t.Slot, Created: t.Meta.Created})
 		}
 	}

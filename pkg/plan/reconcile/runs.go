@@ -28,8 +28,8 @@ func endedRuns(snap *api.Snapshot, now time.Time) []api.Change {
 		if svc == nil {
 			continue
 		}
-		ended := t.Status.State.Terminal() && !t.EndedAt.IsZero() && now.Sub(t.EndedAt) > runKept
-		unused := t.Status.State.Before(api.TaskStarting) && now.Sub(t.CreatedAt) > runUnused
+		ended := !t.IsLive() && !t.EndedAt.IsZero() && now.Sub(t.EndedAt) > runKept
+		unused := t.AwaitsStart() && now.Sub(t.CreatedAt) > runUnused
 		if ended || unused {
 			changes = append(changes, api.Change{Service: svc, Delete: true})
 		}

@@ -111,7 +111,7 @@ func (c *converter) anonymousData(svc *api.Service) (targets []string) {
 		}
 	}
 	for _, t := range find.Tasks(c.before, svc.ID) {
-		if data := t.Status.AnonymousData(); !t.Status.State.Terminal() && !accepts(svc, api.RiskKey{Kind: api.RiskDataLoss, Volume: string(data)}) {
+		if data := t.Status.AnonymousData(); t.IsLive() && !accepts(svc, api.RiskKey{Kind: api.RiskDataLoss, Volume: string(data)}) {
 			targets = append(targets, data.All()...)
 		}
 	}

@@ -44,7 +44,7 @@ func isInVain(m *api.Mount, misplaced *database.Misplaced) bool {
 func hasNoFiles(snap *api.Snapshot, svc *api.Service, m *api.Mount) (empty bool) {
 	for _, t := range find.Tasks(snap, svc.ID) {
 		switch files := t.Status.Files; {
-		case t.Status.State != api.TaskRunning:
+		case !t.IsRunning():
 		case files.Filled.Has(m.Target):
 			return false
 		case files.Empty.Has(m.Target):

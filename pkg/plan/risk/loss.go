@@ -69,7 +69,7 @@ func (l *loss) isPartial() bool { return l.partial || l.after.Partial }
 func servicesOn(snap *api.Snapshot, id api.NodeID) map[api.ServiceID]bool {
 	services := map[api.ServiceID]bool{}
 	for _, t := range snap.Tasks {
-		if t.NodeID == id && t.Status.State != api.TaskPending && !t.HasEnded() {
+		if t.NodeID == id && !t.IsPending() && !t.HasEnded() {
 			services[t.ServiceID] = true
 		}
 	}
@@ -89,7 +89,7 @@ func (l *loss) anyAwaitsNode() bool {
 func servingTasks(snap *api.Snapshot) map[api.ServiceID][]*api.Task {
 	tasks := map[api.ServiceID][]*api.Task{}
 	for _, t := range api.Sorted(snap.Tasks) {
-		if t.Status.State == api.TaskRunning && t.Endpoint.State == api.EndpointReady && volume.IsReady(snap, t.NodeID) {
+		if t.Serves() && volume.IsReady(snap, t.NodeID) {
 			tasks[t.ServiceID] = append(tasks[t.ServiceID], t)
 		}
 	}

@@ -83,7 +83,7 @@ func (l *loss) obstacle(svc *api.Service) (why, fix string) {
 		return "it runs beside " + svc.Spec.Task.NetworkMode.Owner(), "protect that service"
 	}
 	for _, t := range api.Sorted(end.Tasks) {
-		if t.ServiceID != svc.ID || t.Status.State != api.TaskPending {
+		if t.ServiceID != svc.ID || !t.IsPending() {
 			continue
 		}
 		switch name, _ := scheduler.Awaits(end, t, l.after.Now); {

@@ -33,7 +33,7 @@ func forwards(view *api.Snapshot, door *api.Task) bool {
 		node := view.Nodes[door.NodeID]
 		return node != nil && (node.KernelAnswers() || door.Absent() && node.State == api.NodeReady)
 	}
-	return !door.Status.State.Terminal()
+	return door.IsLive()
 }
 
 // authenticates reports whether the forward_auth of any route names a service, which is nil after its removal.

@@ -176,7 +176,7 @@ func (p *Planner) planServices(view *api.Snapshot, node api.NodeID, suspects map
 // door sends nothing to a draining task, even if it is the last one: requests can wait for the next.
 func backends(view *api.Snapshot, svc *api.Service, tasks []*api.Task, node api.NodeID, suspects map[api.NodeID]bool) []api.DoorBackend {
 	tasks = slices.DeleteFunc(slices.Clone(tasks), func(t *api.Task) bool { return !network.MayServe(view, t) })
-	anyReady := slices.ContainsFunc(tasks, func(t *api.Task) bool { return t.Endpoint.State == api.EndpointReady })
+	anyReady := slices.ContainsFunc(tasks, (*api.Task).IsReady)
 	suspect := network.Suspected(tasks, node, suspects)
 	var list []api.DoorBackend
 	for _, t := range tasks {
@@ -210,7 +210,7 @@ func (p *Planner) Doors(view *api.Snapshot, node api.NodeID) (serving, starting 
 		if !t.Spec.Door || t.HasEnded() || t.Desired == api.DesiredRemove {
 			continue
 		}
-		if t.Endpoint.State == api.EndpointReady || t.Endpoint.State == api.EndpointDraining {
+		if t.IsReady() || t.Endpoint.State == api.EndpointDraining {
 			serving = append(serving, t.ID)
 		} else {
 			starting = append(starting, t.ID)

@@ -92,8 +92,8 @@ func (p *planner) isBeingRepaired(dep, svc *api.Service, c api.DependencyConditi
 		return false
 	}
 	for _, t := range p.tasksOf(dep) {
-		waits := t.Status.State == api.TaskPending && api.ReasonOf(t.Reason) == api.ReasonWaiting
-		if Unplaceable(t) || waits || (t.Desired == api.DesiredRun && t.Status.State == api.TaskRunning) {
+		waits := t.IsPending() && api.ReasonOf(t.Reason) == api.ReasonWaiting
+		if Unplaceable(t) || waits || (t.IsUp()) {
 			return false
 		}
 	}
@@ -130,7 +130,7 @@ func (p *planner) begun(svc *api.Service) bool {
 		return false
 	}
 	for _, t := range p.tasksOf(svc) {
-		if t.SpecVersion >= svc.SpecVersion && t.Status.State != api.TaskPending {
+		if t.SpecVersion >= svc.SpecVersion && !t.IsPending() {
 			return true
 		}
 	}
@@ -167,7 +167,7 @@ func meets(dep *api.Service, t *api.Task, c api.DependencyCondition) bool {
 	state := t.Status.State
 	current, complete := t.SpecVersion >= dep.SpecVersion, t.Completed(dep)
 	// A task that waits for room may wait for the very service that depends on it.
-	stays := t.Desired == api.DesiredRun && (current || !dep.Update.Running() || api.ReasonOf(t.Reason) == api.ReasonAwaitsRoom)
+	stays := t.IsWanted() && (current || !dep.Update.Running() || api.ReasonOf(t.Reason) == api.ReasonAwaitsRoom)
 	switch c {
 	case api.DependencyStarted:
 		return stays && (state == api.TaskStarting || state == api.TaskRunning) || complete

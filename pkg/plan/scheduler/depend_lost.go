@@ -100,7 +100,7 @@ func (o *startOrder) mayBeLostWith(dep *api.Service, last *api.Task) bool {
 	}
 	seemsToRun := false
 	for _, t := range o.tasksOf(dep) {
-		if t.Status.State != api.TaskStarting && t.Status.State != api.TaskRunning {
+		if t.Status.State != api.TaskStarting && !t.IsRunning() {
 			continue
 		}
 		if lastEvent(t).After(last.EndedAt) {
@@ -118,7 +118,7 @@ func (o *startOrder) isStarting(svc *api.Service) bool {
 	}
 	lastEnded := map[api.SlotKey]*api.Task{}
 	for _, t := range o.tasksOf(svc) {
-		if other := lastEnded[t.SlotKey()]; t.Status.State.Terminal() && (other == nil || t.CompareAge(other) > 0) {
+		if other := lastEnded[t.SlotKey()]; !t.IsLive() && (other == nil || t.CompareAge(other) > 0) {
 			lastEnded[t.SlotKey()] = t
 		}
 	}
@@ -142,7 +142,7 @@ func (o *startOrder) slotStarts(svc *api.Service, newest, lastEnded *api.Task) b
 	}
 	switch newest.Status.State {
 	case api.TaskAssigned, api.TaskPreparing, api.TaskStarting:
-		return newest.Desired == api.DesiredRun && o.lasts(lastEvent(newest), svc.Spec.Deadline())
+		return newest.IsWanted() && o.lasts(lastEvent(newest), svc.Spec.Deadline())
 	case api.TaskRunning:
 		return false
 	}

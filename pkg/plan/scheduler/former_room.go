@@ -35,14 +35,14 @@ func (p *planner) holdFormerRoom() {
 // Nor does a task that waits for a dependency, which may need that room.
 func (p *planner) mayHoldRoom(t *api.Task) bool {
 	svc := p.group(t.ServiceID).svc
-	if svc == nil || t.Desired != api.DesiredRun || svc.Spec.Mode.Job() || isSidecar(svc) || !p.takesRoom(svc) {
+	if svc == nil || !t.IsWanted() || svc.Spec.Mode.Job() || isSidecar(svc) || !p.takesRoom(svc) {
 		return false
 	}
 	last := p.lastPlaced(t)
 	if last == nil || api.ReasonOf(last.Moving) == api.ReasonSlotAdded {
 		return false // a slot that was scaled away has given up its room
 	}
-	return (last.Status.State.Terminal() || last.NextNode != "") && p.blockedBy(t) == ""
+	return (!last.IsLive() || last.NextNode != "") && p.blockedBy(t) == ""
 }
 
 // compareRights orders the last tasks of slots by their right to a node: first the tasks with a promise, then those that
@@ -52,7 +52,7 @@ func compareRights(a, b *api.Task) int {
 		switch {
 		case t.NextNode != "":
 			return 0
-		case !t.Status.State.Terminal():
+		case t.IsLive():
 			return 1
 		}
 		return 2

@@ -124,10 +124,10 @@ func (x *index) tasksOf(svc *api.Service) map[api.TaskID]*api.Task { return x.gr
 func (x *index) addTask(t *api.Task) {
 	g := x.group(t.ServiceID)
 	g.tasks[t.ID] = t
-	if t.Status.State == api.TaskPending {
+	if t.IsPending() {
 		x.pending[t.ID] = t
 	}
-	if t.NextNode != "" && t.Desired != api.DesiredRun && !t.Status.State.Terminal() {
+	if t.NextNode != "" && !t.IsWanted() && t.IsLive() {
 		x.promising[t.ID] = t
 	}
 	if t.Absent() {
@@ -196,12 +196,12 @@ func (x *index) replaceService(was, is *api.Service) {
 // count adds a task with a node to the node's counts (by is 1) or removes it from them (by is -1).
 func (x *index) count(svc *api.Service, t *api.Task, by int) {
 	i, known := x.position[t.NodeID]
-	if !known || t.Status.State == api.TaskPending {
+	if !known || t.IsPending() {
 		return
 	}
 	x.noteVolumes(i, t, by)
 	switch {
-	case !t.Status.State.Terminal():
+	case t.IsLive():
 		x.loads[i].count(svc, t, x.reservations(svc, t), by)
 	case t.Status.NoImage && by > 0:
 		x.noImage[t.ID] = t

@@ -61,13 +61,13 @@ type hostPort struct {
 // stays reports whether the task should keep running.
 func stays(svc *api.Service, t *api.Task) bool {
 	isCurrent := svc != nil && t.SpecVersion >= svc.SpecVersion
-	return isCurrent && t.Desired == api.DesiredRun && t.Moving != api.RestartedByUser
+	return isCurrent && t.IsWanted() && t.Moving != api.RestartedByUser
 }
 
 // count adds a task with its reservations (by is 1) or removes it (by is -1).
 func (l *load) count(svc *api.Service, t *api.Task, r *api.Resources, by int) {
 	l.all += by
-	if t.Desired != api.DesiredRun {
+	if !t.IsWanted() {
 		l.stopping += by
 	}
 	l.reserved.add(r, int64(by))
@@ -113,7 +113,7 @@ func (p *planner) sharesOf(svc *api.Service) []share {
 	oldFailures := map[int]int{}
 	for _, t := range p.tasksOf(svc) {
 		i, known := p.position[t.NodeID]
-		if !known || t.Status.State == api.TaskPending {
+		if !known || t.IsPending() {
 			continue
 		}
 		failed := t.Status.State == api.TaskFailed || t.Status.State == api.TaskRejected
@@ -122,7 +122,7 @@ func (p *planner) sharesOf(svc *api.Service) []share {
 			oldFailures[i]++
 		case failedLately:
 			shares[i].failures++
-		case t.Status.State.Terminal():
+		case !t.IsLive():
 		case stays(svc, t):
 			shares[i].staying++
 		default:

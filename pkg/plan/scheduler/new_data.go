@@ -59,7 +59,7 @@ func (p *planner) addUnplaced(all *api.Resources, svc *api.Service) {
 		count = svc.Spec.Replicas
 	}
 	for _, t := range p.tasksOf(svc) {
-		if t.NodeID != "" && !t.Status.State.Terminal() {
+		if t.NodeID != "" && t.IsLive() {
 			count--
 		}
 	}

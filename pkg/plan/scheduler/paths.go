@@ -55,7 +55,7 @@ func withSpec(svc *api.Service, t *api.Task) *api.Service {
 // nodesUsing implements home.Placed. It includes the placements of this plan.
 func (p *planner) nodesUsing(path string) (nodes []api.NodeID) {
 	for _, u := range p.volumes[path] {
-		if u.task.Slot != 0 && !u.task.Status.State.Terminal() && u.task.Desired == api.DesiredRun {
+		if u.task.Slot != 0 && u.task.IsActive() {
 			nodes = append(nodes, p.nodes[u.node].ID)
 		}
 	}

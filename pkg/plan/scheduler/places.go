@@ -84,7 +84,7 @@ func (f *fit) placeKeepers(version *api.Service) (keepers []*api.Task) {
 }
 
 func runsOnNode(t *api.Task) bool {
-	return t.Desired == api.DesiredRun && t.Status.State != api.TaskPending && !t.Status.State.Terminal()
+	return t.IsActive() && !t.IsPending()
 }
 
 // keptByOthers returns how many slots keep a place on node i, apart from the slot that is being placed.

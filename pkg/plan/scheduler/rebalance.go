@@ -77,7 +77,7 @@ func hasShrunk(snap *api.Snapshot) bool {
 // stopsTasks reports whether tasks of a service are being stopped. A move may need their room.
 func (p *planner) stopsTasks(svc *api.Service) bool {
 	for _, t := range p.tasksOf(svc) {
-		if t.Desired != api.DesiredRun && !t.Status.State.Terminal() {
+		if !t.IsWanted() && t.IsLive() {
 			return true
 		}
 	}
@@ -145,10 +145,10 @@ func (p *planner) atRest(svc *api.Service) bool {
 		return false
 	}
 	for _, t := range p.tasksOf(svc) {
-		if t.Status.State.Terminal() {
+		if !t.IsLive() {
 			continue
 		}
-		if !stays(svc, t) || t.Moving != "" || t.Status.State != api.TaskRunning || t.Endpoint.State != api.EndpointReady {
+		if !stays(svc, t) || t.Moving != "" || !t.Serves() {
 			return false
 		}
 	}
@@ -167,13 +167,13 @@ func (p *planner) balance(svc *api.Service, target func(*api.Node) bool) *balanc
 	b.about(&svc.Spec.Task)
 	ended := map[int]api.Index{} // creation of each slot's newest ended task
 	for _, t := range p.tasksOf(svc) {
-		if t.Status.State.Terminal() {
+		if !t.IsLive() {
 			ended[t.Slot] = max(ended[t.Slot], t.Meta.Created)
 		}
 	}
 	for _, t := range p.tasksOf(svc) {
 		i, known := p.position[t.NodeID]
-		runs := known && stays(svc, t) && !t.Status.State.Terminal() && t.Status.State != api.TaskPending
+		runs := known && stays(svc, t) && t.IsLive() && !t.IsPending()
 		// A task stays if its replacement has already failed once on another node, or if it has
 		// anonymous volumes.
 		if runs && t.Meta.Created > ended[t.Slot] && t.Status.AnonymousVolumes == "" {

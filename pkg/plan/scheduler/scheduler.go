@@ -215,7 +215,7 @@ func (p *planner) lately(at time.Time, d time.Duration) bool { return p.now.Sub(
 func (p *planner) waiting() (waiting []*api.Task) {
 	for _, t := range p.pending {
 		addressed := t.Endpoint.Addr.IsValid() || t.Spec.NetworkMode != ""
-		due := t.Desired == api.DesiredRun && addressed && !t.NotBefore.After(p.now)
+		due := t.IsWanted() && addressed && !t.NotBefore.After(p.now)
 		if due && p.group(t.ServiceID).svc != nil {
 			waiting = append(waiting, t)
 		}

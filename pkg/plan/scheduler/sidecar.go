@@ -69,7 +69,7 @@ func (p *planner) ownerOf(t *api.Task) *api.Task {
 	}
 	var best *api.Task
 	for _, o := range p.tasksOf(owner) {
-		runs := o.Desired == api.DesiredRun && o.Status.State != api.TaskPending && !o.Status.State.Terminal()
+		runs := o.IsActive() && !o.IsPending()
 		if p.snap.Nodes[o.NodeID] == nil { // a singleton waits for the fence of its removed node
 			continue
 		}

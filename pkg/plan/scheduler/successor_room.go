@@ -96,7 +96,7 @@ func (p *planner) lastPlaced(t *api.Task) *api.Task {
 func (g *group) newest(pending bool) map[api.SlotKey]*api.Task {
 	newest := map[api.SlotKey]*api.Task{}
 	for _, t := range g.tasks {
-		if o := newest[t.SlotKey()]; (pending || t.Status.State != api.TaskPending) && (o == nil || t.CompareAge(o) > 0) {
+		if o := newest[t.SlotKey()]; (pending || !t.IsPending()) && (o == nil || t.CompareAge(o) > 0) {
 			newest[t.SlotKey()] = t
 		}
 	}

@@ -222,11 +222,11 @@ func (tr *Trial) begin() {
 func (tr *Trial) release(g *group) map[api.SlotKey]*api.Task {
 	held := map[api.SlotKey]*api.Task{}
 	for _, t := range g.tasks {
-		if _, known := tr.p.position[t.NodeID]; !known || t.Status.State == api.TaskPending || t.Status.State.Terminal() {
+		if _, known := tr.p.position[t.NodeID]; !known || t.IsPending() || !t.IsLive() {
 			continue
 		}
 		ends := t
-		if g.svc != nil && t.Desired == api.DesiredRun && (t.Slot == 0 || g.svc.Spec.Mode.Global() || hasSlot(g.svc, t.Slot)) {
+		if g.svc != nil && t.IsWanted() && (t.Slot == 0 || g.svc.Spec.Mode.Global() || hasSlot(g.svc, t.Slot)) {
 			if other := held[t.SlotKey()]; other == nil || t.CompareAge(other) > 0 {
 				held[t.SlotKey()], ends = t, other
 			}
@@ -235,7 +235,7 @@ func (tr *Trial) release(g *group) map[api.SlotKey]*api.Task {
 			continue
 		}
 		at := tr.p.position[ends.NodeID]
-		if g.svc != nil && ends.Desired == api.DesiredRun {
+		if g.svc != nil && ends.IsWanted() {
 			if !g.svc.Update.Running() && hasSlot(g.svc, ends.Slot) {
 				continue // its successor may never become healthy
 			}
@@ -259,7 +259,7 @@ func (tr *Trial) noteVacant(svc *api.Service, held map[api.SlotKey]*api.Task) {
 	last, placed := tr.p.group(svc.ID).newest(true), tr.p.group(svc.ID).newest(false)
 	for _, slot := range tr.p.slotsOf(svc) {
 		t, old := last[slot], held[slot]
-		if old != nil && t.Status.State != api.TaskPending || t != nil && stopped(svc, t) {
+		if old != nil && !t.IsPending() || t != nil && stopped(svc, t) {
 			continue
 		}
 		v := vacancy{svc: svc, slot: slot, old: old, last: placed[slot], fresh: t == nil && tr.p.hasNetworks(svc)}

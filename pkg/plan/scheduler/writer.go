@@ -34,7 +34,7 @@ func (f *fit) writer(t *api.Task, i int) (*api.Task, string) {
 
 // unreported reports whether a task was given up before its node could report its anonymous volumes.
 func unreported(t *api.Task) bool {
-	return t.Desired == api.DesiredStop && t.Status.State.Before(api.TaskStarting) ||
+	return t.Desired == api.DesiredStop && t.AwaitsStart() ||
 		t.Status.State == api.TaskOrphaned && t.Status.ContainerID == "" && t.ReadySince.IsZero()
 }
 
@@ -50,7 +50,7 @@ func (f *fit) predecessors(t *api.Task, i int) []*api.Task {
 	if f.writing == nil {
 		f.writing = map[seat][]*api.Task{}
 		for _, o := range f.tasksOf(f.svc) {
-			if at, known := f.position[o.NodeID]; known && o.Status.State != api.TaskPending && o.MayRun() {
+			if at, known := f.position[o.NodeID]; known && !o.IsPending() && o.MayRun() {
 				key := f.seatOf(o, at)
 				f.writing[key] = append(f.writing[key], o)
 			}
@@ -106,7 +106,7 @@ func (f *fit) formerUsers(t *api.Task, i int) []*api.Task {
 // givesUp reports whether a task is to end, or to be replaced by one that does not write to the volume.
 func (f *fit) givesUp(u use, volume string) bool {
 	svc := f.snap.Services[u.task.ServiceID]
-	if svc == nil || u.task.Desired != api.DesiredRun {
+	if svc == nil || !u.task.IsWanted() {
 		return true
 	}
 	next := *u.task
@@ -122,7 +122,7 @@ func (f *fit) sharedWith(other use, volume string) bool {
 		if u.node != other.node || t.ServiceID != f.svc.ID || !slices.Contains(t.Writes(f.nodes[u.node], f.shared), volume) {
 			continue
 		}
-		if !t.Status.State.Terminal() || !since.IsZero() && t.EndedAt.After(since) {
+		if t.IsLive() || !since.IsZero() && t.EndedAt.After(since) {
 			return true
 		}
 	}

@@ -142,7 +142,7 @@ func (r *Records) outlivesForget(u use) bool {
 	if c == nil || !c.Abandoned || !c.Left.IsZero() {
 		return false
 	}
-	goesOn := t.Desired == api.DesiredRun && t.Status.State == api.TaskRunning && r.snap.Nodes[u.node].TakesTasks()
+	goesOn := t.IsUp() && r.snap.Nodes[u.node].TakesTasks()
 	return goesOn && v.Current(u.slot) == nil && !r.IsMirrored(u.volume)
 }
 
@@ -242,7 +242,7 @@ func (r *Records) lastPlaced(c *Copy) api.Index {
 	for _, t := range r.snap.Tasks {
 		switch {
 		case t.Slot != c.Slot || !Mounts(r.snap, t, c.Volume):
-		case t.Status.State == api.TaskPending:
+		case t.IsPending():
 			waits = true
 		case t.NodeID == c.Node:
 			last = max(last, t.Meta.Created)

@@ -6,9 +6,8 @@ import "github.com/orch-dev/orch/pkg/api"
 // a copy that the node has never listed may just be new. PlanDeleted changes nothing if a task has got the volume there since.
 func PlanDeleted(snap *api.Snapshot, name string, node api.NodeID) []api.Change {
 	for _, t := range snap.Tasks {
-		isPlaced := t.NodeID == node && t.Status.State != api.TaskPending
-		isWanted := t.Desired == api.DesiredRun && !t.Status.State.Terminal()
-		if isPlaced && isWanted && Mounts(snap, t, name) {
+		isPlaced := t.NodeID == node && !t.IsPending()
+		if isPlaced && t.IsActive() && Mounts(snap, t, name) {
 			return nil
 		}
 	}

@@ -114,7 +114,7 @@ func (r *Records) mayHaveMoved(c *Copy) bool {
 			if t.Slot != c.Slot || t.Fill(m.Source, nil) != c.Volume {
 				continue
 			}
-			runs := t.NodeID == c.Node && t.Status.State == api.TaskRunning && IsReady(r.snap, c.Node)
+			runs := t.NodeID == c.Node && t.IsRunning() && IsReady(r.snap, c.Node)
 			if runs || cmp.Or(api.DriverName(m.Driver), "local") != "local" {
 				return false
 			}

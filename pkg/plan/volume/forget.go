@@ -186,7 +186,7 @@ func (c *Copy) isWaiver() bool {
 func usersOf(snap *api.Snapshot, volume string) map[api.NodeID]string {
 	users := map[api.NodeID]string{}
 	for _, t := range snap.Tasks {
-		if !t.Status.State.Terminal() && snap.Nodes[t.NodeID] != nil && Mounts(snap, t, volume) {
+		if t.IsLive() && snap.Nodes[t.NodeID] != nil && Mounts(snap, t, volume) {
 			users[t.NodeID] = max(users[t.NodeID], snap.TaskName(t))
 		}
 	}

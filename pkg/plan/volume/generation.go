@@ -209,7 +209,7 @@ func (r *Records) leadsWaitingTask(v *Volume, n *api.Node) bool {
 	}
 	for _, t := range r.snap.Tasks {
 		mounts := func(m api.Mount) bool { return m.NamedVolume() && t.Fill(m.Source, n) == v.Name }
-		isWaiting := t.Status.State == api.TaskPending && slices.ContainsFunc(t.Spec.Mounts, mounts)
+		isWaiting := t.IsPending() && slices.ContainsFunc(t.Spec.Mounts, mounts)
 		if isWaiting && v.Current(t.Slot) == nil && r.stampedFor(v, t.Slot) == n {
 			return true
 		}

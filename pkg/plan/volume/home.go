@@ -45,7 +45,7 @@ func (r *Records) Home(name string, t *api.Task, placed []*api.Task) *Home {
 		return &Home{Nodes: []api.NodeID{stamped[0].ID}} // all replicas get the mirror's one content
 	}
 	able := slices.DeleteFunc(api.SortedKeys(r.snap.Nodes), func(id api.NodeID) bool { return !r.snap.Nodes[id].Info.MayMirror() })
-	if at := slices.IndexFunc(placed, func(o *api.Task) bool { return o.ID != t.ID && o.Status.State.Before(api.TaskStarting) }); at >= 0 {
+	if at := slices.IndexFunc(placed, func(o *api.Task) bool { return o.ID != t.ID && o.AwaitsStart() }); at >= 0 {
 		return &Home{Nodes: []api.NodeID{placed[at].NodeID}} // that node will get the primary
 	}
 	return cmp.Or(r.plainHome(name, t, placed), &Home{Nodes: able})
@@ -112,7 +112,7 @@ func (r *Records) plainHome(name string, t *api.Task, placed []*api.Task) *Home 
 	var last *api.Task // of the slot
 	for _, o := range placed {
 		switch {
-		case o.ID == t.ID || !o.Status.State.Before(api.TaskStarting):
+		case o.ID == t.ID || !o.AwaitsStart():
 		case o.ServiceID != t.ServiceID || o.Slot != t.Slot:
 			note(o.NodeID, o.ServiceID == t.ServiceID, false)
 		case last == nil || o.CompareAge(last) > 0:

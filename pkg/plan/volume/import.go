@@ -101,7 +101,7 @@ func (v *Volume) dropUnmade() {
 // InTheWayOf returns a task that may still write to the sources or the volume of an import, or nil.
 func InTheWayOf(snap *api.Snapshot, v *api.VolumeImport) *api.Task {
 	for _, t := range api.Sorted(snap.Tasks) {
-		if t.NodeID == v.Node && t.Status.State != api.TaskPending && t.MayRun() && v.Holds(t, v.Node) {
+		if t.NodeID == v.Node && !t.IsPending() && t.MayRun() && v.Holds(t, v.Node) {
 			return t
 		}
 	}

@@ -162,7 +162,7 @@ func PlanEnding(snap *api.Snapshot, name string, ending api.MirrorOrder) ([]api.
 // InUse reports whether a task on a mirror's primary may have the volume open.
 func InUse(snap *api.Snapshot, m *api.Mirror) bool {
 	for _, t := range snap.Tasks {
-		mayRun := t.HasStarted() && !t.Status.State.Terminal() || t.Absent()
+		mayRun := t.HasStarted() && t.IsLive() || t.Absent()
 		if mayRun && t.NodeID == m.Primary.Node && Mounts(snap, t, m.Volume) {
 			return true
 		}
@@ -172,7 +172,7 @@ func InUse(snap *api.Snapshot, m *api.Mirror) bool {
 
 // AwaitsMirror reports whether a task's start waits for the mount of one of its volumes.
 func AwaitsMirror(snap *api.Snapshot, t *api.Task) bool {
-	if t.Desired != api.DesiredRun || !t.Status.State.Before(api.TaskStarting) {
+	if !t.IsWanted() || !t.AwaitsStart() {
 		return false
 	}
 	return slices.ContainsFunc(t.Spec.Mounts, func(mount api.Mount) bool {

@@ -44,7 +44,7 @@ func (r *Records) sharedHome(name string, t *api.Task, placed []*api.Task) *Home
 	if at := slices.IndexFunc(v.Copies, func(c Copy) bool { return !c.Abandoned && c.Slot != 0 }); at >= 0 {
 		return r.homeOn(v, v.Current(v.Copies[at].Slot).Node)
 	}
-	if at := slices.IndexFunc(placed, func(o *api.Task) bool { return o.ID != t.ID && o.Status.State.Before(api.TaskStarting) }); at >= 0 {
+	if at := slices.IndexFunc(placed, func(o *api.Task) bool { return o.ID != t.ID && o.AwaitsStart() }); at >= 0 {
 		return &Home{Nodes: []api.NodeID{placed[at].NodeID}}
 	}
 	return nil
@@ -80,7 +80,7 @@ func HasOldFiles(snap *api.Snapshot, svc *api.Service, t *api.Task) bool {
 // deadline of an update, so that time does not count.
 func AwaitsImport(snap *api.Snapshot, t *api.Task) bool {
 	isAwaited := func(v *api.VolumeImport) bool { return t.Reason == api.ReasonWaiting.Text(v.String()) }
-	return t.Status.State == api.TaskPending && slices.ContainsFunc(importsFor(snap, &t.Spec), isAwaited)
+	return t.IsPending() && slices.ContainsFunc(importsFor(snap, &t.Spec), isAwaited)
 }
 
 // importsFor returns the imports of a spec's volumes, whether they have ended or not.

@@ -47,7 +47,7 @@ func NamesOf(snap *api.Snapshot, svc *api.Service, source string) []string {
 		}
 	}
 	for _, t := range snap.Tasks {
-		if t.ServiceID == svc.ID && t.NodeID != "" && !t.Status.State.Terminal() {
+		if t.ServiceID == svc.ID && t.NodeID != "" && t.IsLive() {
 			names = append(names, t.Fill(source, snap.Nodes[t.NodeID]))
 		}
 	}

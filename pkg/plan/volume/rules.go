@@ -97,7 +97,7 @@ func (r *Records) strays() []use {
 	uses, _ := r.uses()
 	return slices.DeleteFunc(uses, func(u use) bool {
 		n, c := r.snap.Nodes[u.node], r.Get(u.volume).find(u.node, u.slot)
-		stays := u.task.Desired == api.DesiredRun && !u.task.Status.State.Terminal() && n.State == api.NodeReady && n.Availability != api.AvailabilityDrain
+		stays := u.task.IsActive() && n.State == api.NodeReady && n.Availability != api.AvailabilityDrain
 		return !stays || c == nil || !c.Abandoned
 	})
 }

@@ -211,7 +211,7 @@ func (j *judge) attach(req *api.AttachRequest) {
 	}
 	if req.Run == nil {
 		for _, t := range find.Tasks(j.snap, svc.ID) {
-			if t == task || req.Copy != nil || !t.Status.State.Terminal() {
+			if t == task || req.Copy != nil || t.IsLive() {
 				j.task(&t.Spec)
 			}
 		}

@@ -86,7 +86,7 @@ func (l *ledger) lacksFirstClients(svc *api.Service, tasks []*api.Task, periods 
 	}
 	running := 0
 	for _, t := range tasks {
-		if runs(t) {
+		if t.IsUp() {
 			running++
 		}
 	}

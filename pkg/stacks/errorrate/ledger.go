@@ -128,7 +128,7 @@ func (l *ledger) increase(snap *api.Snapshot, answers map[api.NodeID]*api.Client
 func holdersOf(snap *api.Snapshot) map[netip.Addr]*api.Task {
 	holders := make(map[netip.Addr]*api.Task)
 	for _, t := range snap.Tasks {
-		if t.Endpoint.Addr.IsValid() && t.Endpoint.State != api.EndpointGone {
+		if t.HasAddress() {
 			holders[t.Endpoint.Addr] = t
 		}
 	}
@@ -139,14 +139,12 @@ func holdersOf(snap *api.Snapshot) map[netip.Addr]*api.Task {
 func runningVersions(snap *api.Snapshot) map[api.ServiceID][]api.Index {
 	running := make(map[api.ServiceID][]api.Index)
 	for _, t := range snap.Tasks {
-		if runs(t) && !slices.Contains(running[t.ServiceID], t.SpecVersion) {
+		if t.IsUp() && !slices.Contains(running[t.ServiceID], t.SpecVersion) {
 			running[t.ServiceID] = append(running[t.ServiceID], t.SpecVersion)
 		}
 	}
 	return running
 }
-
-func runs(t *api.Task) bool { return t.Status.State == api.TaskRunning && t.Desired == api.DesiredRun }
 
 // kept returns the rounds that are still needed. An update keeps those of its old tasks, however long it takes.
 func kept(svc *api.Service, rounds []round, now time.Time) []round {

@@ -24,7 +24,7 @@ func needed(snap *api.Snapshot) []string {
 		}
 	}
 	for _, t := range snap.Tasks {
-		if !t.Status.State.Terminal() {
+		if t.IsLive() {
 			keys = append(keys, keysOfSpec(&t.Spec)...)
 		}
 	}
@@ -130,7 +130,7 @@ func needsOf(snap *api.Snapshot, releases []api.Release) (needs []need) {
 		}
 	}
 	for _, t := range api.Sorted(snap.Tasks) {
-		if t.Status.State == api.TaskRunning {
+		if t.IsRunning() {
 			add(snap.Services[t.ServiceID], &t.Spec, false)
 		}
 	}
@@ -154,12 +154,12 @@ func arrivingImages(snap *api.Snapshot, now time.Time) map[api.ImagePin]bool {
 	started := map[arrival]bool{}
 	for _, t := range snap.Tasks {
 		svc := snap.Services[t.ServiceID]
-		isNew := svc != nil && now.Sub(svc.UpdatedAt) < arrivalLimit && t.Desired == api.DesiredRun
+		isNew := svc != nil && now.Sub(svc.UpdatedAt) < arrivalLimit && t.IsWanted()
 		if t.HasStarted() {
 			started[arrival{t.Spec.Pin, t.NodeID}], started[arrival{pin: t.Spec.Pin}] = true, true
 		}
 		switch {
-		case isNew && t.Status.State.Before(api.TaskStarting):
+		case isNew && t.AwaitsStart():
 			awaited = append(awaited, arrival{t.Spec.Pin, t.NodeID})
 		case isNew && t.Fetch != nil && t.Status.Fetched != t.Fetch.Round:
 			awaited = append(awaited, arrival{t.Fetch.Pin, t.NodeID})

@@ -73,18 +73,18 @@ func (j job) follow() time.Time {
 		return time.Time{}
 	}
 	t := j.snap.Tasks[run.Task]
-	if t != nil && t.Status.State != api.TaskPending && run.State == api.RunStarting {
+	if t != nil && !t.IsPending() && run.State == api.RunStarting {
 		run.State, run.SpecVersion, run.Node = api.RunRunning, t.SpecVersion, find.Hostname(j.snap, t.NodeID)
 	}
 	switch {
-	case run.Ending != "" && (t == nil || t.Status.State.Terminal()):
+	case run.Ending != "" && (t == nil || !t.IsLive()):
 		j.end(run, run.Ending, run.Message)
 	case run.Ending != "":
 	case t == nil && run.State == api.RunRunning:
 		j.end(run, api.RunFailed, "node "+run.Node+" was removed")
 	case t != nil && t.Status.State == api.TaskComplete:
 		j.end(run, api.RunSucceeded, "")
-	case t != nil && t.Status.State.Terminal():
+	case t != nil && !t.IsLive():
 		run.ExitCode = t.Status.ExitCode
 		j.end(run, api.RunFailed, cmp.Or(t.Status.Message, t.Reason, string(t.Status.State)))
 	default:
@@ -104,9 +104,9 @@ func (j job) deadline(run *api.JobRun, t *api.Task) (_ time.Time, why string) {
 	switch timeout := j.Spec.Job.Timeout; {
 	case t == nil:
 		return run.StartedAt.Add(j.Spec.Deadline()), late
-	case t.Status.State == api.TaskPending:
+	case t.IsPending():
 		return t.CreatedAt.Add(j.Spec.Deadline()), late + ": " + t.Reason
-	case t.Status.State.Before(api.TaskStarting):
+	case t.AwaitsStart():
 		return t.CreatedAt.Add(j.Spec.Deadline()), late + " on node " + run.Node
 	case timeout > 0:
 		return cmp.Or(t.ReadySince, t.CreatedAt).Add(timeout), fmt.Sprintf("it took longer than its timeout of %v", timeout)

@@ -79,7 +79,7 @@ func begunSteps(snap *api.Snapshot, d change.Deploy) (names []string) {
 	h := historyIn(snap, d.Stack)
 	firstUndone := h[slices.IndexFunc(h, func(s stored) bool { return s.number() > d.RollbackTo })]
 	hasBegun := func(t *api.Task) bool {
-		return t.Meta.Created > firstUndone.Meta.Created && t.Status.State != api.TaskPending && t.Status.State != api.TaskRejected
+		return t.Meta.Created > firstUndone.Meta.Created && !t.IsPending() && t.Status.State != api.TaskRejected
 	}
 	for _, svc := range find.Services(snap, d.Stack) {
 		if tasks := find.Tasks(snap, svc.ID); isStep(snap, svc, tasks) && slices.ContainsFunc(tasks, hasBegun) {

@@ -234,7 +234,7 @@ func (h history) inUse(v *progress.View) (uses []api.ReleaseUse) {
 	for _, svc := range find.Services(v.Snap, h.last().stack()) {
 		running := make(map[int]int)
 		for _, t := range v.Tasks(svc) {
-			if t.Desired == api.DesiredRun && t.Status.State == api.TaskRunning {
+			if t.IsUp() {
 				running[newestWith(svc.Spec.Name, t.Spec)]++
 			}
 		}

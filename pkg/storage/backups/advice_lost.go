@@ -198,7 +198,7 @@ func (c *catalog) waitingTasks() []*api.Task {
 		}
 		c.waiting = []*api.Task{}
 		for _, t := range c.snap.Tasks {
-			awaitsOwner := t.Status.State == api.TaskPending && unplaceable[replica{t.Spec.NetworkMode.Owner(), t.Slot}]
+			awaitsOwner := t.IsPending() && unplaceable[replica{t.Spec.NetworkMode.Owner(), t.Slot}]
 			if len(t.Spec.Mounts) > 0 && (scheduler.Unplaceable(t) || awaitsOwner) {
 				c.waiting = append(c.waiting, t)
 			}

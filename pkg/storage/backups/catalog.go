@@ -305,7 +305,7 @@ func (c *catalog) isMountPoint(one *volumeCopy) bool {
 // tasksWith returns the placed tasks on the nodes that have the volume and may have a process.
 func tasksWith(snap *api.Snapshot, name string, nodes ...api.NodeID) (tasks []*api.Task) {
 	for _, t := range snap.Tasks {
-		if len(t.Spec.Mounts) > 0 && slices.Contains(nodes, t.NodeID) && t.Status.State != api.TaskPending && t.MayRun() && volume.Mounts(snap, t, name) {
+		if len(t.Spec.Mounts) > 0 && slices.Contains(nodes, t.NodeID) && !t.IsPending() && t.MayRun() && volume.Mounts(snap, t, name) {
 			tasks = append(tasks, t)
 		}
 	}

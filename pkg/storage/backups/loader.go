@@ -54,7 +54,7 @@ func opener(snap *api.Snapshot, svc *api.Service, slot int, node api.NodeID) *ap
 	begun := false
 	for _, t := range find.Tasks(snap, svc.ID) {
 		current := t.SpecVersion >= svc.SpecVersion
-		if current && t.Status.State == api.TaskPending {
+		if current && t.IsPending() {
 			continue
 		}
 		begun = begun || current

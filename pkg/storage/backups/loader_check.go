@@ -17,7 +17,7 @@ import (
 func (s *server) checkRestore(ctx context.Context, st staging) error {
 	snap := s.Replica.Snapshot()
 	tasks := tasksWith(snap, st.scratch, st.node)
-	if len(tasks) == 0 || tasks[0].Desired != api.DesiredRun {
+	if len(tasks) == 0 || !tasks[0].IsWanted() {
 		return nil // an earlier leader has done this
 	}
 	spec, dump, err := newCatalog(snap).loader(st)
@@ -75,7 +75,7 @@ func (s *server) startOnResult(ctx context.Context, st staging, report func(*api
 	defer cancel()
 	_ = s.Replica.Await(ctx, func(snap *api.Snapshot) (bool, error) { // the task's last output is the better explanation
 		t := snap.Tasks[task]
-		if t == nil || !t.Status.State.Terminal() {
+		if t == nil || t.IsLive() {
 			return t == nil, nil
 		}
 		err = fmt.Errorf("%s has ended (%s): %s", what, t.Status.State, t.Status.Message)

@@ -130,7 +130,7 @@ func (c *catalog) hasFilesAgain(one *copyStatus, now time.Time) bool {
 	for _, t := range tasksWith(c.snap, one.volume, one.node) {
 		for _, m := range t.Filled(c.snap.Nodes[one.node]).Spec.Mounts {
 			isFilled := m.Source == one.volume && t.Status.Files.Filled.Has(m.Target)
-			if isFilled && t.Status.State == api.TaskRunning {
+			if isFilled && t.IsRunning() {
 				return true
 			}
 		}

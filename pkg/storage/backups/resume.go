@@ -17,7 +17,7 @@ func planResume(snap *api.Snapshot, t *api.Transfer, now time.Time) (changes []a
 			continue
 		}
 		unreached := func(task *api.Task) bool {
-			old := task.SpecVersion < svc.SpecVersion && !task.Status.State.Terminal()
+			old := task.SpecVersion < svc.SpecVersion && task.IsLive()
 			return old || !opener(snap, svc, task.Slot, task.NodeID).Spec.SameTasks(&svc.Spec)
 		}
 		switch {

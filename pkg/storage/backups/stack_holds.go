@@ -76,7 +76,7 @@ func stackInTheWay(snap *api.Snapshot, t *api.Transfer) string {
 		}
 		for _, task := range find.Tasks(snap, svc.ID) {
 			switch {
-			case task.Status.State == api.TaskPending, task.Status.State.Terminal(), !volume.IsReady(snap, task.NodeID):
+			case task.IsPending(), !task.IsLive(), !volume.IsReady(snap, task.NodeID):
 			case api.AwaitsMigration(task.Reason):
 				return snap.TaskName(task) + " " + task.Reason
 			default:

@@ -152,11 +152,11 @@ func (s *server) awaitLoader(ctx context.Context, id api.ServiceID, what string,
 		for _, t := range find.Tasks(snap, id) {
 			task, waits = t.ID, fmt.Sprintf("it is %s. %s", t.Status.State, cmp.Or(t.Status.Message, t.Reason))
 			switch {
-			case t.Status.State.Terminal():
+			case !t.IsLive():
 				return false, fmt.Errorf("%s has ended (%s): %s", what, t.Status.State, t.Status.Message)
 			case scheduler.Unplaceable(t):
 				return false, fmt.Errorf("%s cannot start: %s", what, t.Reason)
-			case t.Status.State == api.TaskRunning:
+			case t.IsRunning():
 				return true, nil
 			case t.Status.State == api.TaskStarting && t.Status.Message != "":
 				return false, report(&api.Progress{Step: fmt.Sprintf("waiting up to %s for %s: %s", overview.Duration(loaderStart), what, t.Status.Message)})

@@ -105,7 +105,7 @@ func nodesWithPlainData(snap *api.Snapshot, svc *api.Service) (nodes []api.NodeI
 		return nil
 	}
 	for _, t := range find.Tasks(snap, svc.ID) {
-		if t.Status.State == api.TaskRunning && !slices.Contains(nodes, t.NodeID) {
+		if t.IsRunning() && !slices.Contains(nodes, t.NodeID) {
 			nodes = append(nodes, t.NodeID)
 		}
 	}

@@ -338,7 +338,7 @@ func (c *catalog) storeFor(of, name string) (*store, error) {
 // dumper returns the task that dumps a copy; nil if none runs.
 func (c *catalog) dumper(one *volumeCopy) *api.Task {
 	for _, t := range tasksWith(c.snap, one.volume, one.node) {
-		if t.ServiceID == c.policies[one.volume].Service.ID && t.Status.State == api.TaskRunning && t.Desired == api.DesiredRun {
+		if t.ServiceID == c.policies[one.volume].Service.ID && t.IsUp() {
 			return t
 		}
 	}

@@ -66,7 +66,7 @@ func (p *preparation) onlyNode(name, what string, selected func(*volumeCopy) boo
 func (c *catalog) bestNode(group []*volumeCopy, leave bool, now time.Time) (*api.Node, error) {
 	refused, load := c.refusals(api.TransferMove, group, now), map[api.NodeID]int{}
 	for _, t := range c.snap.Tasks {
-		if !t.Status.State.Terminal() {
+		if t.IsLive() {
 			load[t.NodeID]++
 		}
 	}

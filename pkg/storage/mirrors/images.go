@@ -89,7 +89,7 @@ func (g *group) images() (images []wantedImage) {
 	}
 	var running []*api.Task
 	for _, t := range g.snap.Tasks {
-		if t.Desired == api.DesiredRun && t.Status.State == api.TaskRunning && slices.Contains(g.services, g.snap.Services[t.ServiceID]) {
+		if t.IsUp() && slices.Contains(g.services, g.snap.Services[t.ServiceID]) {
 			running = append(running, t)
 		}
 	}

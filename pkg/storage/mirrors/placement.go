@@ -250,7 +250,7 @@ func (g *group) crowded() map[api.NodeID]bool {
 		case isPlaced(t), t.Absent() && volume.IsReady(g.snap, t.NodeID):
 			return nil
 		case t.Absent():
-		case t.Desired == api.DesiredRun && !slices.Contains(waiting, svc):
+		case t.IsWanted() && !slices.Contains(waiting, svc):
 			waiting = append(waiting, svc)
 		}
 	}

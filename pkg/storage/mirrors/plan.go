@@ -180,7 +180,7 @@ func (p *planner) takesTasks(id api.NodeID) bool {
 
 // isPlaced reports whether a task has a node, and has not ended.
 func isPlaced(t *api.Task) bool {
-	return t.Status.State != api.TaskPending && !t.Status.State.Terminal()
+	return !t.IsPending() && t.IsLive()
 }
 
 func sideOf(n *api.Node) api.MirrorSide { return api.MirrorSide{Node: n.ID, Hostname: n.Hostname} }

@@ -31,7 +31,7 @@ func (g *group) awaitsDaemon(id api.NodeID) bool {
 func (g *group) tasksGoOn(id api.NodeID) bool {
 	serves, waits := map[api.ServiceID]bool{}, map[api.ServiceID]bool{}
 	for _, t := range g.snap.Tasks {
-		if t.Status.State == api.TaskPending {
+		if t.IsPending() {
 			waits[t.ServiceID] = true
 		} else if t.NodeID == id && (t.Absent() || isPlaced(t)) {
 			serves[t.ServiceID] = true

@@ -36,7 +36,7 @@ func imageVolumeWarnings(list []api.TaskEntry, version api.Index) (warnings []st
 		tasks[i] = &list[i].Task
 	}
 	for _, next := range tasks {
-		if next.SpecVersion != version || next.Status.State != api.TaskRunning {
+		if next.SpecVersion != version || !next.IsRunning() {
 			continue
 		}
 		volumes := progress.ImageVolumesOf(next, tasks)

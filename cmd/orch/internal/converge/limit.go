@@ -79,7 +79,7 @@ func (l *timeLimit) allowGrace(ctx context.Context, client *rpc.Client, g Goal) 
 // period. It uses only the leader's clock.
 func (g Goal) stopTime(tasks []api.TaskEntry) (total time.Duration) {
 	tasks = slices.DeleteFunc(slices.Clone(tasks), func(t api.TaskEntry) bool {
-		endedBefore := t.Status.State.Terminal() && t.Meta.Modified < g.Index
+		endedBefore := !t.IsLive() && t.Meta.Modified < g.Index
 		return !g.has(t.ServiceName) || endedBefore || t.DrainingSince.IsZero()
 	})
 	slices.SortFunc(tasks, func(a, b api.TaskEntry) int { return a.DrainingSince.Compare(b.DrainingSince) })

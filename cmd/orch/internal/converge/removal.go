@@ -88,5 +88,5 @@ func IsOnNode(t api.TaskEntry) bool {
 	if t.Status.State == api.TaskOrphaned {
 		return t.NodeBack
 	}
-	return (!t.Status.Removed || t.Status.Kept) && !(t.NodeDown && t.Status.State.Terminal())
+	return (!t.Status.Removed || t.Status.Kept) && !(t.NodeDown && !t.IsLive())
 }

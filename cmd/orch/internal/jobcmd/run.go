@@ -166,7 +166,7 @@ func (w watcher) print(l *logs.Flags, wait bool) error {
 		why := ""
 		if at := slices.IndexFunc(res.Tasks, func(t api.TaskEntry) bool { return t.ID == run.Task }); at >= 0 {
 			t := &res.Tasks[at]
-			if hasOutput = t.Status.ContainerID != ""; t.Status.State == api.TaskPending {
+			if hasOutput = t.Status.ContainerID != ""; t.IsPending() {
 				why = t.Reason
 			}
 		} else if run.State == api.RunQueued && time.Since(begin) > time.Second {

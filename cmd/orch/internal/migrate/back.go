@@ -152,7 +152,7 @@ func (m *migration) removeFromOrch(r *record) error {
 		}
 		list, err := cli.Call(m.cmd, m.daemon, api.CallTasks, &api.TasksRequest{})
 		for _, t := range list.Tasks {
-			if r.has(t.Stack) && !t.Status.State.Terminal() {
+			if r.has(t.Stack) && t.IsLive() {
 				return fmt.Errorf("task %s is still %s", t.Name(), t.Status.State)
 			}
 		}

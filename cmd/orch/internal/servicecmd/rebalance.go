@@ -92,7 +92,7 @@ func awaitBalance(cmd *cobra.Command, c *cli.Daemon) error {
 func checkMoved(cmd *cobra.Command, c *cli.Daemon, moves []api.TaskMove) error {
 	all, err := cli.Tasks(cmd, c, &api.TasksRequest{})
 	for _, t := range all {
-		hasStayed := t.Desired == api.DesiredRun && t.NextNode != ""
+		hasStayed := t.IsWanted() && t.NextNode != ""
 		if hasStayed && slices.ContainsFunc(moves, func(m api.TaskMove) bool { return m.ID == t.ID }) {
 			return fmt.Errorf("%s could not move: its replacement did not run (see `orch why %[1]s`)", shell.Word(t.Name()))
 		}

@@ -76,11 +76,11 @@ func checkReplaced(cmd *cobra.Command, c *cli.Daemon, s api.RestartedService, re
 		if old.Slot == 0 {
 			name = old.ServiceName + "." + old.NodeName
 		}
-		if !slices.Contains(s.Tasks, name) || old.Meta.Created >= restarted || old.Status.State.Terminal() {
+		if !slices.Contains(s.Tasks, name) || old.Meta.Created >= restarted || !old.IsLive() {
 			continue
 		}
 		for _, next := range all {
-			if next.SlotKey() == old.SlotKey() && next.CompareAge(&old.Task) > 0 && next.Meta.Modified > restarted && next.Status.State.Terminal() {
+			if next.SlotKey() == old.SlotKey() && next.CompareAge(&old.Task) > 0 && next.Meta.Modified > restarted && !next.IsLive() {
 				return fmt.Errorf("%s was not restarted, and keeps running: its replacement has ended: %s", name, cmp.Or(next.Status.Message, string(next.Status.State)))
 			}
 		}

@@ -51,7 +51,7 @@ func newListCommand(c *cli.Daemon, use, short string, args cobra.PositionalArgs,
 		}
 		tasks, err := get(cmd, l, args)
 		if !*all && len(l.Filters) == 0 {
-			tasks = slices.DeleteFunc(tasks, func(t api.TaskEntry) bool { return t.Desired != api.DesiredRun && t.Status.State.Terminal() })
+			tasks = slices.DeleteFunc(tasks, func(t api.TaskEntry) bool { return !t.IsWanted() && !t.IsLive() })
 		}
 		return tasks, err
 	})
@@ -118,7 +118,7 @@ func quoted(message string) string {
 }
 
 func Address(t *api.TaskEntry) string {
-	if !t.Endpoint.Addr.IsValid() || t.Endpoint.State == api.EndpointGone {
+	if !t.HasAddress() {
 		return ""
 	}
 	return t.Endpoint.Addr.String()
@@ -148,9 +148,9 @@ const swarmRunning, swarmShutdown = "running", "shutdown"
 func isDesired(t *api.TaskEntry, state string) bool {
 	switch state {
 	case swarmRunning:
-		return t.Desired == api.DesiredRun
+		return t.IsWanted()
 	case swarmShutdown:
-		return t.Desired != api.DesiredRun
+		return !t.IsWanted()
 	}
 	return string(t.Desired) == state
 }

@@ -43,7 +43,7 @@ func steadyServices(services []api.ServiceEntry) map[api.ServiceID]bool {
 // steadyTasks returns the running tasks of steady services.
 func steadyTasks(tasks []api.TaskEntry, steady map[api.ServiceID]bool) []api.TaskEntry {
 	return slices.DeleteFunc(slices.Clone(tasks), func(t api.TaskEntry) bool {
-		return !steady[t.ServiceID] || t.Status.State != api.TaskRunning || t.Desired != api.DesiredRun
+		return !steady[t.ServiceID] || !t.IsUp()
 	})
 }
 

@@ -141,7 +141,7 @@ func CheckMove(snap *api.Snapshot, req *api.Report) error {
 }
 
 func runsSingleton(tasks []*api.Task) bool {
-	return slices.ContainsFunc(tasks, func(t *api.Task) bool { return t.Spec.Singleton && !t.Status.State.Terminal() })
+	return slices.ContainsFunc(tasks, func(t *api.Task) bool { return t.Spec.Singleton && t.IsLive() })
 }
 
 // PlanReport returns the changes that a report makes. A node can report only on its own

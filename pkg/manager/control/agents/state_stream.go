@@ -151,7 +151,7 @@ func hasBacklog(tasks []*api.Task) bool {
 	const atOnce = 2
 	waiting := 0
 	for _, t := range tasks {
-		creates := t.Desired == api.DesiredRun && t.Status.State != api.TaskPending && t.Status.State.Before(api.TaskStarting)
+		creates := t.IsWanted() && !t.IsPending() && t.AwaitsStart()
 		if creates || t.Desired == api.DesiredRemove && !t.Status.Removed {
 			waiting++
 		}

@@ -156,7 +156,7 @@ func superseded(snap *api.Snapshot, id api.TaskID, ref string) bool {
 		return true
 	}
 	best, err := findRunning(snap, ref)
-	return err == nil && t.Desired != api.DesiredRun && doubts(best) == 0
+	return err == nil && !t.IsWanted() && doubts(best) == 0
 }
 
 // findEnded finds an ended task by name or ID, or the one of a service that has ended last. Its node may still
@@ -171,7 +171,7 @@ func findEnded(snap *api.Snapshot, ref string, notRunning error) (*api.Task, err
 		tasks = find.Tasks(snap, svc.ID)
 	}
 	tasks = slices.DeleteFunc(tasks, func(t *api.Task) bool {
-		return !t.Status.State.Terminal() || t.Status.ContainerID == "" || t.Spec.Attended != nil
+		return t.IsLive() || t.Status.ContainerID == "" || t.Spec.Attended != nil
 	})
 	if len(tasks) == 0 {
 		return nil, notRunning
@@ -182,10 +182,10 @@ func findEnded(snap *api.Snapshot, ref string, notRunning error) (*api.Task, err
 
 // doubts is 0 for a task that runs and will continue to run, and higher for others.
 func doubts(t *api.Task) (n int) {
-	if t.Status.State != api.TaskRunning {
+	if !t.IsRunning() {
 		n++
 	}
-	if t.Desired != api.DesiredRun {
+	if !t.IsWanted() {
 		n += 2
 	}
 	return n

@@ -77,7 +77,7 @@ func (s *Server) awaitRun(ctx context.Context, run *api.OpenedRun, tell func(why
 		for _, t := range find.Tasks(snap, run.ID) {
 			node := snap.Nodes[t.NodeID]
 			switch {
-			case t.Status.State.Terminal():
+			case !t.IsLive():
 				return nil, runFailed(snap, t)
 			case node != nil && !t.Status.State.Before(api.TaskAssigned):
 				return openedTask(snap, t, node), nil
@@ -109,7 +109,7 @@ func (s *Server) awaitFailure(ctx context.Context, run *api.OpenedRun, id api.Ta
 		case t.Status.State == api.TaskRejected, t.Status.State == api.TaskOrphaned:
 			failure = runFailed(snap, t)
 		}
-		return failure != nil || t.Status.State.Terminal(), nil
+		return failure != nil || !t.IsLive(), nil
 	})
 	return failure
 }

@@ -143,10 +143,10 @@ func (s *Server) askPlatform(ctx context.Context, key pullKey, caller *api.Node,
 func managerInNeed(snap *api.Snapshot, key pullKey) *api.Node {
 	for _, t := range snap.Tasks {
 		n := snap.Nodes[t.NodeID]
-		if n == nil || !find.IsManager(n) || n.State != api.NodeReady || n.Platform() != key.platform || t.Desired != api.DesiredRun {
+		if n == nil || !find.IsManager(n) || n.State != api.NodeReady || n.Platform() != key.platform || !t.IsWanted() {
 			continue
 		}
-		needs := t.Status.State.Before(api.TaskStarting) || t.Fetch != nil && t.Status.Fetched != t.Fetch.Round
+		needs := t.AwaitsStart() || t.Fetch != nil && t.Status.Fetched != t.Fetch.Round
 		if spec := neededImage(t); needs && atDigest(spec.Image, spec.Pin.Digest) == key.image {
 			return n
 		}

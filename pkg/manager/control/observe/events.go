@@ -221,7 +221,7 @@ func taskEvents(before, t *api.Task, emit func(what, why string)) {
 		return
 	}
 	why := t.Status.Message
-	if t.Desired != api.DesiredRun { // otherwise Reason explains why the task was created
+	if !t.IsWanted() { // otherwise Reason explains why the task was created
 		why = cmp.Or(why, t.Reason)
 	}
 	why, _, _ = strings.Cut(why, "\n") // the rest is the task's output

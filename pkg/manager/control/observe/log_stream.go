@@ -119,7 +119,7 @@ func (j *joined) finished(snap *api.Snapshot) bool {
 		if t == nil || node == nil {
 			return false
 		}
-		return t.Desired == api.DesiredRun && !t.Status.State.Terminal() || node.State != api.NodeDown && j.Now().Sub(from.lostAt) < logLinger
+		return t.IsActive() || node.State != api.NodeDown && j.Now().Sub(from.lostAt) < logLinger
 	})
 }
 
@@ -135,7 +135,7 @@ func (j *joined) add(ctx context.Context, snap *api.Snapshot, wants func(*api.Ta
 			continue
 		}
 		j.begun[id] = true
-		if ended := t.Status.State.Terminal(); !ended || !t.Status.At.Before(options.Since) {
+		if ended := !t.IsLive(); !ended || !t.Status.At.Before(options.Since) {
 			of := slot{t.ServiceID, t.SlotKey()}
 			slots[of] = append(slots[of], j.newSource(snap, t, options))
 		}
@@ -178,7 +178,7 @@ func (j *joined) newSource(snap *api.Snapshot, t *api.Task, options api.LogOptio
 
 // ended reports whether the task writes no more output. An orphaned task may still run.
 func (from *source) ended() bool {
-	return from.task.Status.State.Terminal() && from.task.Status.State != api.TaskOrphaned
+	return !from.task.IsLive() && from.task.Status.State != api.TaskOrphaned
 }
 
 // continueAt prepares a further attempt. since is zero if none of the task's output was read.

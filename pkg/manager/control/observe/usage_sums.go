@@ -28,7 +28,7 @@ func sumUsage(snap *api.Snapshot, answers map[api.NodeID]nodeLoad, at time.Time)
 			sum = traffic[t.Endpoint.Addr]
 		}
 		sum = sum.plus(byTask[t.ID])
-		if t.Status.State == api.TaskRunning {
+		if t.IsRunning() {
 			sum.running = 1
 		}
 		if load := answers[t.NodeID].load; load == nil {

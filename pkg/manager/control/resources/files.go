@@ -99,7 +99,7 @@ func (s *Server) TaskFiles(ctx context.Context, req *api.TaskFilesRequest) (*api
 		return nil, api.Errorf(api.CodeUnavailable, "this manager does not know task %s", req.Task)
 	case caller.Local || caller.Node == "" || task.NodeID != caller.Node:
 		return nil, api.Errorf(api.CodeDenied, "task %s does not run on the calling node", req.Task)
-	case task.Status.State.Terminal():
+	case !task.IsLive():
 		return nil, api.Errorf(api.CodeDenied, "task %s has ended", task.Name())
 	}
 	res := &api.TaskFiles{}

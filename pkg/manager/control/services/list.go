@@ -28,7 +28,7 @@ func (s *Server) Stacks(context.Context, *api.Empty) (*api.StackList, error) {
 		}
 	}
 	for _, t := range snap.Tasks {
-		if t.Stack != "" && !t.Status.State.Terminal() {
+		if t.Stack != "" && t.IsLive() {
 			entry(t.Stack).Tasks++
 		}
 	}
@@ -134,7 +134,7 @@ func (s *Server) Tasks(_ context.Context, req *api.TasksRequest) (*api.TaskList,
 
 func compareTasks(a, b api.TaskEntry) int {
 	ended := func(t api.TaskEntry) int {
-		if t.Status.State.Terminal() {
+		if !t.IsLive() {
 			return 1
 		}
 		return 0

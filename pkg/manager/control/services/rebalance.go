@@ -54,7 +54,7 @@ func rebalancing(snap *api.Snapshot, req *api.RebalanceRequest, now time.Time) (
 		res.Busy = res.Busy || n.Rebalance && n.State == api.NodeReady
 	}
 	for _, t := range snap.Tasks {
-		res.Busy = res.Busy || t.Moving != "" && !t.Status.State.Terminal() && !orchestrator.Kept(t)
+		res.Busy = res.Busy || t.Moving != "" && t.IsLive() && !orchestrator.Kept(t)
 	}
 	return res, changes
 }

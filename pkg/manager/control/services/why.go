@@ -179,7 +179,7 @@ func briefly(snap *api.Snapshot, t *api.Task, now time.Time) *api.Why {
 		if !t.Status.At.IsZero() && now.After(t.Status.At) {
 			why.State += fmt.Sprintf(", for %v", now.Sub(t.Status.At).Round(time.Second))
 		}
-		if !state.Terminal() && t.Desired != api.DesiredRun {
+		if !state.Terminal() && !t.IsWanted() {
 			why.State += ", and about to stop"
 		}
 		if n := snap.Nodes[t.NodeID]; !state.Terminal() && n != nil && n.State == api.NodeDown {
@@ -243,7 +243,7 @@ func whyService(snap *api.Snapshot, svc *api.Service, acked api.Index, now time.
 		why.Reasons = append(why.Reasons, fmt.Sprintf("its restart policy allows no further attempt: `orch restart %s` tries again", svc.Spec.Name))
 	}
 	for _, t := range tasks { // the slot's next task hides a stopping one
-		if t.Desired == api.DesiredStop && !t.Status.State.Terminal() && t.Status.Message != "" && slots[t.SlotKey()] != t {
+		if t.Desired == api.DesiredStop && t.IsLive() && t.Status.Message != "" && slots[t.SlotKey()] != t {
 			why.Reasons = append(why.Reasons, "the old task of "+snap.TaskName(t)+": "+t.Status.Message)
 		}
 	}

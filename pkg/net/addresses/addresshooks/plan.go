@@ -68,6 +68,6 @@ func succeeded(svc *api.Service, tasks []*api.Task) bool {
 
 func overdue(svc *api.Service, t *api.Task, now time.Time) bool {
 	hook := svc.Spec.OnAddressChange
-	runs := t.Desired == api.DesiredRun && t.Status.State == api.TaskRunning && t.Moving == ""
+	runs := t.IsUp() && t.Moving == ""
 	return hook != nil && runs && !t.ReadySince.IsZero() && now.Sub(t.ReadySince) > hook.Timeout
 }

@@ -117,7 +117,7 @@ func (k *Keeper) collect(ctx context.Context, addr netip.Addr, limit time.Durati
 func nodesOfTasks(view *api.Snapshot) map[netip.Addr]api.NodeID {
 	nodes := map[netip.Addr]api.NodeID{}
 	for _, t := range view.Tasks {
-		if t.Endpoint.Addr.IsValid() && t.Endpoint.State != api.EndpointGone {
+		if t.HasAddress() {
 			nodes[t.Endpoint.Addr] = t.NodeID
 		}
 	}

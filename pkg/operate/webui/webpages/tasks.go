@@ -41,10 +41,10 @@ func (v *visit) taskRows(req *api.TasksRequest) ([]*taskRow, error) {
 			TaskEntry: t, Label: overview.TaskName(t), State: string(t.Status.State),
 			Health: taskHealth(t), Note: overview.FirstLine(overview.TaskNote(t)), Load: loads[t.ID],
 		}
-		if t.Desired != api.DesiredRun && t.Status.State == api.TaskRunning {
+		if !t.IsWanted() && t.IsRunning() {
 			rows[i].Note = "about to stop: " + t.Reason
 		}
-		if !v.HasLeader() && t.Status.State == api.TaskRunning && loads[t.ID] == nil {
+		if !v.HasLeader() && t.IsRunning() && loads[t.ID] == nil {
 			rows[i].doubt(find(usage.Nodes, func(n *api.NodeUsage) bool { return n.ID == t.NodeID }))
 		}
 	}
@@ -65,7 +65,7 @@ func taskHealth(t *api.TaskEntry) health {
 		return idle
 	case state.Terminal():
 		return bad
-	case state == api.TaskRunning && t.Desired == api.DesiredRun:
+	case state == api.TaskRunning && t.IsWanted():
 		return good
 	}
 	return busy
@@ -75,7 +75,7 @@ func (v *visit) taskTables(req *api.TasksRequest) (taskTables, error) {
 	rows, err := v.taskRows(req)
 	var active, ended []*taskRow
 	for _, row := range rows {
-		if row.Status.State.Terminal() {
+		if !row.IsLive() {
 			ended = append(ended, row)
 		} else {
 			active = append(active, row)
