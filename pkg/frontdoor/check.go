@@ -113,14 +113,14 @@ func routedServices(snap *api.Snapshot) string {
 }
 
 // preflight refuses routes while a process of a node listens on one of the front door's ports.
-func preflight(ctx context.Context, m *feature.Manager, req *api.DeployRequest) error {
+func preflight(ctx context.Context, m *feature.Manager, req *api.DeployRequest) (warnings []string, _ error) {
 	if !slices.ContainsFunc(req.Services, func(s api.ServiceSpec) bool { return len(s.HTTP) > 0 }) {
-		return nil
+		return nil, nil
 	}
 	taken := m.FindTakenPort(ctx, []api.ServiceSpec{{Name: api.DoorServiceName, Ports: api.DoorPorts}})
 	if taken == nil {
-		return nil
+		return nil, nil
 	}
-	return api.Errorf(api.CodeConflict, "port %d/%s is taken on %s: a process there listens on it, and host names (x-orch.http) need the port on all nodes; stop the process, or move it to another port",
+	return nil, api.Errorf(api.CodeConflict, "port %d/%s is taken on %s: a process there listens on it, and host names (x-orch.http) need the port on all nodes; stop the process, or move it to another port",
 		taken.Published, taken.Protocol, strings.Join(taken.Nodes, ", "))
 }

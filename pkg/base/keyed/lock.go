@@ -26,3 +26,11 @@ func (l *Mutex) Lock(ctx context.Context, key string) (unlock func(), err error)
 		}
 	}
 }
+
+// Held returns the number of keys that are locked.
+func (l *Mutex) Held() (keys int) {
+	for range l.held.Range {
+		keys++
+	}
+	return keys
+}

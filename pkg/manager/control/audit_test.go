@@ -116,7 +116,7 @@ func TestEveryProcedureIsAudited(t *testing.T) {
 func TestAuditHasChangesOfAccess(t *testing.T) {
 	s, ctx := newSite(t), deadline(t)
 	alice := s.client(must(s.addUser(t, api.AddUserRequest{Name: "alice", Role: api.UserAdmin}))).Client
-	own := newKeyed()
+	own := newKeyPair()
 	access := must(rpc.Do(ctx, alice, api.CallAddUser, &api.AddUserRequest{Name: "bob", Role: api.UserAdmin, Request: own.request}))
 	bob := s.client(&person{own, access}).Client
 	tokens := must(rpc.Do(ctx, bob, api.CallJoinTokens, &api.Empty{}))

@@ -21,7 +21,7 @@ import (
 // renewed renews a node's certificate and reports it, as the node's daemon does.
 func (s *site) renewed(t *testing.T, j *joiner) {
 	t.Helper()
-	fresh := newKeyed()
+	fresh := newKeyPair()
 	res, err := rpc.Do(deadline(t), j.client, api.CallRenew, &api.RenewRequest{Request: fresh.request})
 	if err != nil {
 		t.Fatal(err)
@@ -40,7 +40,7 @@ func (s *site) reportIssuer(t *testing.T, client *rpc.Client, id api.NodeID, iss
 // renewSelf does the same for the manager itself.
 func (s *site) renewSelf(t *testing.T) {
 	t.Helper()
-	snap, fresh := s.Replica.Snapshot(), newKeyed()
+	snap, fresh := s.Replica.Snapshot(), newKeyPair()
 	own := must(pki.NewCredentials(fresh.key, *must(s.Members.Certify(deadline(t), snap, fresh.request, api.RoleManager, s.Node))))
 	s.own.Store(&ownKey{own, fresh.key})
 	s.reportIssuer(t, rpc.NewPool(s.sec).Manager(s.addr), s.Node, own.Issuer)

@@ -57,13 +57,13 @@ func TestExternalAuthority(t *testing.T) {
 	}
 
 	worker := s.member(t, api.RoleWorker)
-	fresh := newKeyed()
+	fresh := newKeyPair()
 	renewed := must(rpc.Do(deadline(t), worker.client, api.CallRenew, &api.RenewRequest{Request: fresh.request}))
 	own := must(pki.NewCredentials(fresh.key, *renewed))
 	if left := own.Life(); left < cfssl.Life || left > cfssl.Life+10*time.Minute || !own.RenewAt().Before(own.Expires().Add(-cfssl.Life/3)) {
 		t.Errorf("the certificate lives %v, and is renewed at %s before its end on %s", left, own.RenewAt(), own.Expires())
 	}
-	user := newKeyed()
+	user := newKeyPair()
 	access := must(s.Members.AddUser(deadline(t), &api.AddUserRequest{Name: "alice", Role: api.UserViewer, Request: user.request}))
 	must(pki.NewCredentials(user.key, access.Certificate))
 	if got := ca.Signed(); len(got) != 4 || got[0] != string(s.Node) || got[2] != string(worker.node.ID) || got[3] != string(access.User.ID) {
@@ -96,7 +96,7 @@ func TestExternalAuthority(t *testing.T) {
 		ca.Spoil(nil)
 	}
 	ca.Refuse("closed")
-	if _, err := s.Members.AddUser(deadline(t), &api.AddUserRequest{Name: "bob", Role: api.UserViewer, Request: newKeyed().request}); err == nil {
+	if _, err := s.Members.AddUser(deadline(t), &api.AddUserRequest{Name: "bob", Role: api.UserViewer, Request: newKeyPair().request}); err == nil {
 		t.Error("a user was added without a certificate")
 	}
 	if snap := s.Replica.Snapshot(); len(snap.Nodes) != 2 || len(snap.Cluster.Users) != 1 {

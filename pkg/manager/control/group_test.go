@@ -154,7 +154,7 @@ func (g *group) run(t *testing.T, id api.NodeID, dir, addr string, role api.Role
 	t.Helper()
 	listener := must(net.Listen("tcp", addr))
 	at := listener.Addr().(*net.TCPAddr).AddrPort()
-	own := newKeyed()
+	own := newKeyPair()
 	cert := must(g.authority.Issue(rand.Reader, own.request, pki.Identity{Cluster: g.cluster.ID, Role: role, Node: id}, g.cluster.CertificateLife, time.Now()))
 	credentials := must(pki.NewCredentials(own.key, api.Certificate{Node: cert, Roots: [][]byte{g.cluster.Authority.Certificate}}))
 	p := &peer{

@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"net/http"
-	"sync"
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/manager/feature"
@@ -24,7 +23,7 @@ func (s *Server) protocol(context.Context, *api.Empty) (*api.ClusterProtocol, er
 // serveOnce has the handler of a write answer, unless an earlier attempt has stored the answer.
 func (s *Server) serveOnce(w http.ResponseWriter, r *http.Request, attempt rpc.Attempt) {
 	call := feature.Call{Key: callKey(r, attempt.ID), Term: s.Replica.Raft.Leads()}
-	finish, err := s.attempts.start(r.Context(), call.Key)
+	finish, err := s.attempts.Lock(r.Context(), call.Key)
 	if err != nil {
 		return // the client is gone
 	}
@@ -53,25 +52,4 @@ func callKey(r *http.Request, id string) string {
 	}
 	sum := sha256.Sum256([]byte(r.URL.Path + " " + string(user) + " " + id))
 	return base64.RawStdEncoding.EncodeToString(sum[:16])
-}
-
-// attempts has the calls that this manager is answering. Its zero value is ready for use.
-type attempts struct {
-	running sync.Map // by the call's key: a channel that is closed at the end of the attempt
-}
-
-// start waits until no other attempt of a call runs. The caller calls finish after its own attempt.
-func (a *attempts) start(ctx context.Context, key string) (finish func(), _ error) {
-	ended := make(chan struct{})
-	for {
-		other, busy := a.running.LoadOrStore(key, ended)
-		if !busy {
-			return func() { a.running.Delete(key); close(ended) }, nil
-		}
-		select {
-		case <-other.(chan struct{}):
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
 }

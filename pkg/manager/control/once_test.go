@@ -128,7 +128,7 @@ func TestRepeatedWrites(t *testing.T) {
 		writeOf(api.CallDockerChange, &api.DockerChange{Kind: api.KindNetwork, Action: api.DockerCreate, Spec: json.RawMessage(`{"Name":"other","Driver":"overlay"}`)}),
 		writeOf(api.CallUpdateNode, &api.UpdateNodeRequest{Node: "w", AddLabels: map[string]string{"a": "b"}}),
 		writeOf(api.CallRemoveNode, &api.RemoveNodeRequest{Node: "w"}),
-		writeOf(api.CallAddUser, &api.AddUserRequest{Name: "ci", Role: api.UserDeployer, Scope: &api.Scope{Stacks: []string{"a", "b"}}, Request: newKeyed().request}),
+		writeOf(api.CallAddUser, &api.AddUserRequest{Name: "ci", Role: api.UserDeployer, Scope: &api.Scope{Stacks: []string{"a", "b"}}, Request: newKeyPair().request}),
 		writeOf(api.CallUpdateUser, &api.UpdateUserRequest{Name: "ci", Remove: api.Scope{Stacks: []string{"a"}}}),
 		writeOf(api.CallRemoveUser, &api.RemoveUserRequest{Name: "ci"}),
 		writeOf(api.CallBlock, &api.BlockRequest{Clients: []netip.Prefix{netip.MustParsePrefix("203.0.113.0/24")}, For: time.Hour}),
@@ -258,7 +258,7 @@ func lossy(t *testing.T, addr string, lose func() bool) string {
 
 // user returns a client of a new user.
 func (g *group) user(t *testing.T, req api.AddUserRequest, addrs ...string) *rpc.Client {
-	own := newKeyed()
+	own := newKeyPair()
 	req.Request = own.request
 	access := must(rpc.DoAtAny(deadline(t), func() *rpc.Client { return g.leader(t).client }, api.CallAddUser, &req))
 	client := rpc.NewUserClient(must(pki.NewCredentials(own.key, access.Certificate)), addrs)

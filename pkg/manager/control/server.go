@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/base/keyed"
 	"github.com/orch-dev/orch/pkg/base/wait"
 	"github.com/orch-dev/orch/pkg/manager/audit"
 	"github.com/orch-dev/orch/pkg/manager/control/agents"
@@ -52,7 +53,7 @@ type Server struct {
 	nodeWrites nodeWrites
 
 	mux      *rpc.Mux
-	attempts attempts
+	attempts keyed.Mutex
 	calls    wait.Mutex             // read-locked by each call in progress, except streams
 	finish   func() <-chan struct{} // refuseCalls, once
 }

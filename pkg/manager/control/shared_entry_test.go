@@ -36,11 +36,7 @@ func (p *peer) whileHeld(t *testing.T, calls int, call func(i int), meanwhile fu
 		running.Go(func() { call(i) })
 	}
 	until(t, "all calls have begun", func() error {
-		begun := 0
-		for range p.attempts.running.Range {
-			begun++
-		}
-		if begun < calls {
+		if begun := p.attempts.Held(); begun < calls {
 			return fmt.Errorf("%d have", begun)
 		}
 		return nil

@@ -75,12 +75,12 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// keyed is a key with its certificate request.
-type keyed struct{ key, request []byte }
+// keyPair is a key with its certificate request.
+type keyPair struct{ key, request []byte }
 
-func newKeyed() keyed {
+func newKeyPair() keyPair {
 	key := must(pki.NewKey(rand.Reader))
-	return keyed{key, must(pki.Request(key))}
+	return keyPair{key, must(pki.Request(key))}
 }
 
 func newSite(t testing.TB) *site {
@@ -96,7 +96,7 @@ func newSite(t testing.TB) *site {
 		ID: newID(), Pool: api.DefaultPool, Authority: must(authority.Store()), CertificateLife: pki.DefaultLife,
 		WorkerToken: newID(), ManagerToken: newID(), GossipKey: []byte(newID()), LeaseTimeout: time.Minute,
 	}
-	own := newKeyed()
+	own := newKeyPair()
 	cert := must(authority.Issue(rand.Reader, own.request, pki.Identity{Cluster: cluster.ID, Role: api.RoleManager, Node: self}, cluster.CertificateLife, time.Now()))
 	credentials := must(pki.NewCredentials(own.key, api.Certificate{Node: cert, Roots: [][]byte{cluster.Authority.Certificate}}))
 	s.own.Store(&ownKey{credentials, own.key})
@@ -178,7 +178,7 @@ func must2[A, B any](_ A, _ B, err error) {
 
 // joiner is a node that joins, or has joined.
 type joiner struct {
-	keyed
+	keyPair
 	node   api.Node
 	client *rpc.Client // after it joined
 	sec    *rpc.Security
@@ -190,7 +190,7 @@ var nextPort uint16 = 10000
 // call their nodes.
 func newJoiner() *joiner {
 	nextPort++
-	return &joiner{keyed: newKeyed(), node: api.Node{
+	return &joiner{keyPair: newKeyPair(), node: api.Node{
 		ID: api.NodeID(newID()), Hostname: fmt.Sprint("node", nextPort), Addr: netip.AddrFrom4([4]byte{127, 0, byte(nextPort >> 8), byte(nextPort)}), APIPort: nextPort, GossipPort: 7946,
 		Info: api.NodeInfo{}.WithProtocol(),
 		// The managers must ignore these:
@@ -367,7 +367,7 @@ func TestRoleFollowsState(t *testing.T) {
 	}
 	renew := func() pki.Identity {
 		t.Helper()
-		fresh := newKeyed()
+		fresh := newKeyPair()
 		res, err := rpc.Do(deadline(t), j.client, api.CallRenew, &api.RenewRequest{Request: fresh.request})
 		if err != nil {
 			t.Fatal(err)

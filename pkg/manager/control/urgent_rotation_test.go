@@ -24,7 +24,7 @@ import (
 // newAdmin adds an admin, and returns the credentials.
 func newAdmin(t *testing.T, s *Server, name string) *pki.Credentials {
 	t.Helper()
-	own := newKeyed()
+	own := newKeyPair()
 	access := must(s.Members.AddUser(deadline(t), &api.AddUserRequest{Name: name, Role: api.UserAdmin, Request: own.request}))
 	return must(pki.NewCredentials(own.key, access.Certificate))
 }
@@ -41,14 +41,14 @@ func connectAs(own *pki.Credentials, addr string) *rpc.Client {
 
 // signedBy returns credentials that the holder of a cluster's CA key makes for a new key, in any name.
 func signedBy(cluster *api.Cluster, id pki.Identity) *pki.Credentials {
-	own := newKeyed()
+	own := newKeyPair()
 	certificate := must(must(pki.LoadAuthority(*cluster.Issuer())).Issue(rand.Reader, own.request, id, time.Hour, time.Now()))
 	return must(pki.NewCredentials(own.key, api.Certificate{Node: certificate, Chain: cluster.Chain(), Roots: cluster.Roots()}))
 }
 
 func renewBy(t *testing.T, c *rpc.Client) (*pki.Credentials, error) {
 	t.Helper()
-	next := newKeyed()
+	next := newKeyPair()
 	issued, err := rpc.Do(deadline(t), c, api.CallRenew, &api.RenewRequest{Request: next.request})
 	if err != nil {
 		return nil, err

@@ -15,13 +15,13 @@ import (
 
 // person is a user with a key.
 type person struct {
-	keyed
+	keyPair
 	*api.UserAccess
 }
 
 func (s *site) addUser(t *testing.T, req api.AddUserRequest) (*person, error) {
 	t.Helper()
-	p := &person{keyed: newKeyed()}
+	p := &person{keyPair: newKeyPair()}
 	req.Request = p.request
 	var err error
 	p.UserAccess, err = s.Members.AddUser(deadline(t), &req)
@@ -255,9 +255,9 @@ func TestUserFollowsAuthority(t *testing.T) {
 	}
 	renew := func() { // after a command with --stale
 		t.Helper()
-		fresh := newKeyed()
+		fresh := newKeyPair()
 		issued := must(rpc.Do(rpc.WithRead(deadline(t), api.ReadStale), s.client(ada).Client, api.CallRenew, &api.RenewRequest{Request: fresh.request}))
-		ada.keyed, ada.Certificate = fresh, *issued
+		ada.keyPair, ada.Certificate = fresh, *issued
 	}
 	outdated("before", false)
 	must(s.Members.RotateAuthority(deadline(t), &api.RotateAuthorityRequest{Grace: time.Hour}))

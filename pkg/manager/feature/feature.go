@@ -32,10 +32,8 @@ type Feature struct {
 	// Judge takes the place of progress.Of, and calls it with what the feature knows about a change. It is pure.
 	Judge func(v *progress.View, c progress.Change) progress.Report
 
-	// Preflight refuses services that the nodes cannot run. It may ask the nodes, and changes nothing.
-	Preflight func(ctx context.Context, m *Manager, req *api.DeployRequest) error
-	// Survey takes the place of Preflight in a feature that also warns.
-	Survey func(ctx context.Context, m *Manager, req *api.DeployRequest) (warnings []string, err error)
+	// Preflight refuses services that the nodes cannot run, or warns. It may ask the nodes, and changes nothing.
+	Preflight func(ctx context.Context, m *Manager, req *api.DeployRequest) (warnings []string, err error)
 	// Configure returns the feature's part of `orch cluster update`. It may ask the nodes first.
 	Configure func(ctx context.Context, m *Manager, req *api.UpdateClusterRequest) (Setting, error)
 	// Limit returns the limits of a deployer's call, or refuses the procedure. Only one feature has it.
@@ -128,15 +126,12 @@ func (l List) Judge(v *progress.View, c progress.Change) progress.Report {
 }
 
 // Preflight returns the features' warnings, or the first refusal.
-func (l List) Preflight(ctx context.Context, m *Manager, req *api.DeployRequest) (warnings []string, err error) {
+func (l List) Preflight(ctx context.Context, m *Manager, req *api.DeployRequest) (warnings []string, _ error) {
 	for _, f := range l {
-		var found []string
-		switch {
-		case f.Survey != nil:
-			found, err = f.Survey(ctx, m, req)
-		case f.Preflight != nil:
-			err = f.Preflight(ctx, m, req)
+		if f.Preflight == nil {
+			continue
 		}
+		found, err := f.Preflight(ctx, m, req)
 		if err != nil {
 			return nil, err
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/orch-dev/orch/pkg/api"
 	"github.com/orch-dev/orch/pkg/plan/capacity"
+	"github.com/orch-dev/orch/pkg/plan/find"
 	"github.com/orch-dev/orch/pkg/plan/ipam"
 	"github.com/orch-dev/orch/pkg/plan/reconcile"
 )
@@ -137,10 +138,7 @@ func (p *Plan) Put(next *api.Service, action api.Action) {
 // concern no plan, so all parts of a plan share this one pass.
 func (p *Plan) storedTasks() map[api.ServiceID][]*api.Task {
 	if p.stored == nil {
-		p.stored = make(map[api.ServiceID][]*api.Task)
-		for _, t := range p.in.Snapshot.Tasks {
-			p.stored[t.ServiceID] = append(p.stored[t.ServiceID], t)
-		}
+		p.stored = find.TasksByService(p.in.Snapshot)
 	}
 	return p.stored
 }

@@ -62,6 +62,15 @@ func HasServices(snap *api.Snapshot, stack string) bool {
 	return false
 }
 
+// TasksByService returns all tasks by their service, in no order.
+func TasksByService(snap *api.Snapshot) map[api.ServiceID][]*api.Task {
+	tasks := make(map[api.ServiceID][]*api.Task)
+	for _, t := range snap.Tasks {
+		tasks[t.ServiceID] = append(tasks[t.ServiceID], t)
+	}
+	return tasks
+}
+
 // Tasks returns the tasks of a service, by ID.
 func Tasks(snap *api.Snapshot, id api.ServiceID) (tasks []*api.Task) {
 	for _, t := range snap.Tasks {

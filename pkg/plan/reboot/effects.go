@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/plan/find"
 	"github.com/orch-dev/orch/pkg/plan/volume"
 )
 
@@ -18,7 +19,7 @@ func (p Planned) Effects() map[api.ServiceID]api.RebootEffects {
 	if len(p.windows) == 0 {
 		return effects
 	}
-	tasksOf := tasksByService(p.snap)
+	tasksOf := find.TasksByService(p.snap)
 	interrupted := map[string]bool{}
 	for id, moved := range p.movedTasks() {
 		svc, tasks := p.snap.Services[id], tasksOf[id]
@@ -108,14 +109,6 @@ func (p Planned) runsOnReadyNode(t *api.Task) bool {
 
 func (p Planned) hasServedLong(t *api.Task) bool {
 	return p.runsOnReadyNode(t) && !ShutsDown(p.snap, t.NodeID) && p.now.Sub(t.ReadySince).Abs() >= recoveryTime
-}
-
-func tasksByService(snap *api.Snapshot) map[api.ServiceID][]*api.Task {
-	tasks := map[api.ServiceID][]*api.Task{}
-	for _, t := range snap.Tasks {
-		tasks[t.ServiceID] = append(tasks[t.ServiceID], t)
-	}
-	return tasks
 }
 
 // dependencies has the depends_on of services, by their names.

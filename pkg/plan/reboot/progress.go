@@ -163,7 +163,7 @@ func brokenServices(snap *api.Snapshot, now time.Time) []string {
 
 // loopingServices returns the services with a slot in a crash loop, in order.
 func loopingServices(snap *api.Snapshot, now time.Time) (ids []api.ServiceID) {
-	for id, tasks := range tasksByService(snap) {
+	for id, tasks := range find.TasksByService(snap) {
 		if svc := snap.Services[id]; svc != nil && orchestrator.CrashLoops(svc, tasks, now) > 0 {
 			ids = append(ids, id)
 		}

@@ -161,8 +161,8 @@ func (j *judge) reusedVolumes(made *api.MadeVolumes) {
 }
 
 // preflight keeps a stack from taking a deployer's volume for a new one of its own, because their names collide.
-func preflight(_ context.Context, m *feature.Manager, req *api.DeployRequest) error {
-	return api.Refuse(api.CodeConflict, collisions(m.Replica.Snapshot(), req))
+func preflight(_ context.Context, m *feature.Manager, req *api.DeployRequest) (warnings []string, _ error) {
+	return nil, api.Refuse(api.CodeConflict, collisions(m.Replica.Snapshot(), req))
 }
 
 func collisions(snap *api.Snapshot, req *api.DeployRequest) (problems []string) {

@@ -83,7 +83,7 @@ func (c *collector) built(ctx context.Context, m *feature.Manager, built *api.Bu
 }
 
 // holdDuringDeploy holds a request's images until the request ends.
-func (c *collector) holdDuringDeploy(ctx context.Context, m *feature.Manager, req *api.DeployRequest) error {
+func (c *collector) holdDuringDeploy(ctx context.Context, m *feature.Manager, req *api.DeployRequest) (warnings []string, _ error) {
 	var keys []string
 	for i := range req.Services {
 		keys = append(keys, keysOfSpec(&req.Services[i].Task)...)
@@ -93,7 +93,7 @@ func (c *collector) holdDuringDeploy(ctx context.Context, m *feature.Manager, re
 		release()
 		c.hurry()
 	})
-	return nil
+	return nil, nil
 }
 
 // hurry has the next round begin as soon as the tasks have their images.

@@ -60,7 +60,7 @@ func (k *Keeper) room(ctx context.Context, req *api.VolumeNames) (*room, error) 
 }
 
 // preflight refuses mirrors that their data does not fit in, or that the nodes' disks have no room for.
-func preflight(ctx context.Context, m *feature.Manager, req *api.DeployRequest) error {
+func preflight(ctx context.Context, m *feature.Manager, req *api.DeployRequest) (warnings []string, _ error) {
 	snap := m.Replica.Snapshot()
 	records := volume.Read(snap)
 	var needRoom []api.MirrorSpec
@@ -76,12 +76,12 @@ func preflight(ctx context.Context, m *feature.Manager, req *api.DeployRequest) 
 		}
 	}
 	if len(needRoom) == 0 {
-		return nil
+		return nil, nil
 	}
 	able := find.ReadyNodes(snap, func(n *api.Node) bool { return n.Info.MayMirror() })
 	answers := feature.AskNodes(ctx, m, callRoom, able, plain, roomTimeout).Nodes
 	addImports(ctx, m, answers, plain.Names, change.Imports(snap, req.Services))
-	return api.Refuse(api.CodeConflict, judgeRoom(snap, needRoom, answers))
+	return nil, api.Refuse(api.CodeConflict, judgeRoom(snap, needRoom, answers))
 }
 
 // addImports adds the files that the named volumes are about to get to their nodes' answers. These files fill a plain

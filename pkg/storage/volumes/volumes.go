@@ -49,9 +49,9 @@ func New(cfg Config) feature.Feature {
 		Plan: func(snap *api.Snapshot, now time.Time, _ func() string) ([]api.Change, time.Time) {
 			return append(home.Step(snap), volume.Step(snap, now)...), time.Time{}
 		},
-		Survey:   survey,
-		Problems: problems,
-		Explain:  explainImports,
+		Preflight: survey,
+		Problems:  problems,
+		Explain:   explainImports,
 		ServeManager: func(mux *rpc.Mux, m *feature.Manager) {
 			rpc.Serve(mux, api.CallForgetVolume, func(ctx context.Context, req *api.ForgetVolumeRequest) (*api.ForgetVolumeResponse, error) {
 				return forget(ctx, m, req)
