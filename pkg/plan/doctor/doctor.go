@@ -56,30 +56,18 @@ var (
 	seeAccess   = onCall + "a-users-access-ends-or-is-refused"
 	seeHostName = onCall + "a-host-name-has-no-valid-certificate"
 	seeDown     = onCall + "a-node-is-down"
-	seeBehind   = onCall + "a-node-is-behind"
-	seePlan     = onCall + "a-node-cannot-apply-its-network-plan"
 	seeEngine   = onCall + "the-docker-engine-does-not-answer"
-	seeReboot   = onCall + "reboot-a-node"
-	seeBreakIn  = onCall + "someone-had-access-to-a-machine"
 	seeRefused  = onCall + "a-node-is-refused"
 	seeInactive = onCall + "a-machine-has-a-new-address-or-is-a-copy"
 	seeDiskFull = onCall + "a-disk-is-full"
 	seeDiskSlow = onCall + "the-leader-changes-often"
 	seeTask     = onCall + "a-task-does-not-run"
 	seeLimits   = onCall + "a-limit-has-no-effect"
-	seeNoLeader = onCall + "there-is-no-leader"
 	seeBackup   = onCall + "backup"
 	seeMirror   = onCall + "a-mirror-has-one-copy-or-is-full"
-	seeSymptoms = onCall + "on-call" // the table that has every code
-	seeNotify   = onCall + "notifications-do-not-arrive"
-	seeAddress  = onCall + "a-floating-address-has-no-holder"
 	seeNames    = onCall + "names-do-not-resolve"
 	seeClocks   = onCall + "clocks-differ"
-	seeErrors   = onCall + "clients-get-errors"
-	seeEjected  = onCall + "a-replica-is-ejected"
-	seePath     = onCall + "packets-between-two-nodes-are-lost"
 	seeDistance = onCall + "a-node-is-far-away"
-	seeTable    = onCall + "a-table-of-connections-is-full"
 	seeBypassed = onCall + "a-port-is-open-despite-the-firewall"
 	seeOutbound = onCall + "tasks-do-not-reach-the-outside"
 	seeRename   = onCall + "rename-a-node"
@@ -250,7 +238,7 @@ func unanswered(name, problem string) Finding {
 		f.See = seeRefused
 		return f
 	}
-	return bad(Fail, "`systemctl start orch` there, and `journalctl -u orch` if it does not stay up; `orch doctor --all=false` there says whether it is locked, its firewall is closed, or its address has changed", "%s", problem)
+	return bad(Fail, overview.StartDaemon(name), "%s", problem)
 }
 
 // membership reports why the other nodes refuse this one. The node sends the reason, a colon and

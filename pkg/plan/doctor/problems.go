@@ -32,54 +32,30 @@ func WithProblems(findings []Finding, problems []overview.Problem) []Finding {
 	return all
 }
 
-// sections has the codes with a section of their own in the manual.
-var sections = map[api.ProblemCode]string{
-	api.ProblemFailsClients: seeErrors, api.ProblemReplicaEjected: seeEjected, api.ProblemPathBroken: seePath, api.ProblemTableFull: seeTable,
-	api.ProblemRebootUnfinished: seeReboot, api.ProblemNetworkFailed: seePlan, api.ProblemRoute: seeErrors,
-	api.ProblemNotReplaced: seeHostName,
-	api.ProblemBreakInOpen: seeBreakIn,
-
-	api.ProblemBackupFailed: seeBackup, api.ProblemBackupOverdue: seeBackup, api.ProblemVerifyFailed: seeBackup,
-	api.ProblemStateNotSaved: seeBackup, api.ProblemNotPruned: seeBackup, api.ProblemBackupEmpty: seeBackup,
-	api.ProblemBackupsMissing: seeBackup,
-
-	api.ProblemMirrorDown: seeMirror, api.ProblemMirrorSingle: seeMirror, api.ProblemMirrorDiffered: seeMirror,
-	api.ProblemMirrorNoImage: seeMirror, api.ProblemVolumeFilling: seeMirror,
-}
-
-// FindingOf returns the finding of any problem. Known causes get their own advice.
+// FindingOf returns the finding of any problem.
 func FindingOf(p overview.Problem) Finding {
-	f := Finding{Node: Cluster, Check: string(p.Cause), Code: p.Code, Level: Fail, See: seeTask, Found: fmt.Sprintf("%s %s: %s", p.Name, p.State, p.Why)}
+	traits := overview.TraitsOf(p.Code)
+	f := Finding{
+		Node: Cluster, Check: string(p.Cause), Code: p.Code, Level: Fail, Found: fmt.Sprintf("%s %s: %s", p.Name, p.State, p.Why),
+		Do: cmp.Or(p.Do, usualAdvice(p, traits)), See: onCall + traits.Section,
+	}
 	if p.Kind == api.KindNode {
 		f.Node, f.Found = p.Name, p.State+": "+p.Why
 	}
-	do := fmt.Sprintf("`orch why %s` explains it", shell.Word(p.Name))
-	switch p.Cause {
-	case overview.CauseQuorum:
-		do, f.See = "restore the quorum; the leader then starts the missing tasks", seeNoLeader
-	case overview.CauseNode:
-		do, f.See = unanswered(p.Name, "").Do, seeDown
-	case overview.CauseChanges:
-		do, f.See = "`journalctl -u orch` on "+p.Name+" says why; unless it is still receiving the state over a slow link, run `systemctl restart orch` there", seeBehind
-	case overview.CauseEngine:
-		do, f.See = "`systemctl restart docker` on "+p.Name+", which stops its containers", seeEngine
-	case overview.CauseDisk:
-		do, f.See, f.Level = "`docker system df` on "+p.Name+" shows what takes the space; `docker builder prune` frees some", seeDiskFull, Warn
-	case overview.CauseVolume, overview.CauseCluster:
-		f.See = seeSymptoms
-	case overview.CauseNotify:
-		f.See = seeNotify
-	case overview.CauseAddress:
-		f.See = seeAddress
-	case overview.CauseService:
-		do = overview.Investigate(p.Name)
-	}
-	f.See = cmp.Or(sections[p.Code], f.See)
-	if p.Serves {
+	if p.Serves || traits.Warns {
 		f.Level = Warn
 	}
-	f.Do = cmp.Or(p.Do, do)
 	return f
+}
+
+func usualAdvice(p overview.Problem, traits overview.Traits) string {
+	switch {
+	case traits.Do != nil:
+		return traits.Do(p.Name)
+	case p.Kind == api.KindService:
+		return overview.Investigate(p.Name)
+	}
+	return fmt.Sprintf("`orch why %s` explains it", shell.Word(p.Name))
 }
 
 // room checks the free space of a node's disks, also where no manager can be asked.

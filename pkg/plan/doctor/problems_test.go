@@ -15,8 +15,8 @@ import (
 
 // A fault that a node's check has found is reported once. A problem of a new kind needs no code here.
 func TestWithProblems(t *testing.T) {
-	onNode := func(name string, cause overview.Cause) overview.Problem {
-		return overview.Problem{Kind: api.KindNode, Name: name, State: "state", Why: "why", Cause: cause, Code: api.ProblemCode("code-" + cause)}
+	onNode := func(name string, cause overview.Cause, code api.ProblemCode) overview.Problem {
+		return overview.Problem{Kind: api.KindNode, Name: name, State: "state", Why: "why", Cause: cause, Code: code}
 	}
 	found := []Finding{
 		{Node: "n1", Check: "disk", Level: Warn, Found: "full", Do: "prune", See: seeDiskFull},
@@ -25,15 +25,16 @@ func TestWithProblems(t *testing.T) {
 	}
 	var got []string
 	for _, f := range WithProblems(found, []overview.Problem{
-		onNode("n1", overview.CauseDisk), onNode("n2", overview.CauseDisk), onNode("n3", overview.CauseNode), onNode("n4", "fan"),
+		onNode("n1", overview.CauseDisk, api.ProblemDiskFull), onNode("n2", overview.CauseDisk, api.ProblemDiskFull),
+		onNode("n3", overview.CauseNode, api.ProblemNodeDown), onNode("n4", "fan", "code-fan"),
 	}) {
 		if got = append(got, fmt.Sprint(f.Node, " ", f.Level, " ", f.Check, " ", f.Found, " ", f.Code)); f.Do == "" || f.See == "" {
 			t.Errorf("no advice: %+v", f)
 		}
 	}
 	want := []string{
-		"n1 warn disk full code-disk", "n2 warn disk slow ", "n3 fail node silent code-node",
-		"n2 warn disk state: why code-disk", "n4 fail fan state: why code-fan",
+		"n1 warn disk full disk-full", "n2 warn disk slow ", "n3 fail node silent node-down",
+		"n2 warn disk state: why disk-full", "n4 fail fan state: why code-fan",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
@@ -42,7 +43,7 @@ func TestWithProblems(t *testing.T) {
 
 func TestSectionsOfVolumes(t *testing.T) {
 	for code, want := range map[api.ProblemCode]string{
-		api.ProblemBackupFailed: seeBackup, api.ProblemMirrorSingle: seeMirror, api.ProblemVolumeLost: seeSymptoms,
+		api.ProblemBackupFailed: seeBackup, api.ProblemMirrorSingle: seeMirror, api.ProblemVolumeLost: onCall + "on-call",
 	} {
 		if got := FindingOf(overview.Problem{Kind: api.KindVolume, Cause: overview.CauseVolume, Code: code}).See; got != want {
 			t.Errorf("%s links to %s, want %s", code, got, want)

@@ -3,6 +3,7 @@
 package overview
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -88,26 +89,9 @@ func allProblems(c *Cluster) []Problem {
 			problems = append(problems, p)
 		}
 	}
-	for _, f := range c.Found {
-		p := Problem{Kind: f.Kind, Name: f.Name, State: "broken", Why: OneLine(f.Why), Cause: Cause(f.Kind), Code: f.Code, Do: f.Do, Planned: f.Planned}
-		if f.Planned {
-			p.State = "waits"
-		}
-		switch f.Code {
-		case api.ProblemRehearsal:
-			p.State, p.Serves = "of a restore", true
-		case api.ProblemMirrorNoImage, api.ProblemNotReplaced, api.ProblemBreakInOpen, api.ProblemUnencrypted:
-			p.State, p.Serves = "at risk", true
-		case api.ProblemRebootUnfinished:
-			p.State, p.Serves = "stays drained", true
-		case api.ProblemPathBroken:
-			p.State, p.Cause = "has a bad path", CauseNetwork // the fault may be at either end
-		case api.ProblemTableFull:
-			p.State, p.Cause, p.Serves = "table fills", CauseNetwork, true
-		default:
-		}
-		if f.Kind != api.KindService {
-			problems = append(problems, p)
+	for i := range c.Found {
+		if f := &c.Found[i]; f.Kind != api.KindService {
+			problems = append(problems, foundProblem(f))
 		}
 	}
 	for i := range c.Services {
@@ -123,6 +107,19 @@ func allProblems(c *Cluster) []Problem {
 		}
 	}
 	return problems
+}
+
+// foundProblem completes a feature's problem.
+func foundProblem(f *api.Problem) Problem {
+	t := TraitsOf(f.Code)
+	p := Problem{
+		Kind: f.Kind, Name: f.Name, Code: f.Code, Why: OneLine(f.Why), Do: f.Do,
+		State: t.State, Cause: cmp.Or(t.Cause, Cause(f.Kind)), Serves: t.Warns,
+	}
+	if isExcusedByFinder(f) {
+		p.State, p.Planned = "waits", true
+	}
+	return p
 }
 
 func nodeProblem(n *api.NodeEntry, usage *api.ClusterUsage) (_ Problem, broken bool) {

@@ -49,7 +49,7 @@ func Judge(s *api.ServiceEntry, c *Cluster) Verdict {
 	} else if code, why := taskProblem(s, c, exited); why != "" {
 		v.Cause, v.Code, v.Why, v.Do = CauseService, code, OneLine(why), adviceFor(s, code)
 	}
-	v.Planned = c.followsFromReboot(s, v.Code)
+	v.Planned = c.isExcused(s, v.Code)
 	if f, isPlanned := c.foundIn(s); f != nil {
 		isWorse := v.Planned && !isPlanned
 		isMoreExact := !isPlanned && v.Cause == CauseService && knowsMore(f, &s.Spec)
@@ -71,25 +71,6 @@ func Judge(s *api.ServiceEntry, c *Cluster) Verdict {
 		v.Standing = Broken
 	}
 	return v
-}
-
-// followsFromReboot reports whether the reboots that go as planned explain a problem of a service. Tasks that fail count
-// as ever, unless they lack a dependency.
-func (c *Cluster) followsFromReboot(s *api.ServiceEntry, code api.ProblemCode) bool {
-	effects := s.Status.Reboot
-	switch code {
-	case api.ProblemNoLeader:
-		return effects.Displaced && c.rebootsTakeQuorum()
-	case api.ProblemNoNode:
-		return effects.Displaced
-	case api.ProblemTasksWaiting:
-		return effects.Displaced || effects.LacksDependency
-	case api.ProblemRoute: // it has no ready task
-		return s.Status.Running == 0 && (effects.Displaced || effects.LacksDependency)
-	case api.ProblemTasksFailing, api.ProblemFailsClients, api.ProblemReplicaEjected:
-		return effects.LacksDependency && !s.Status.GaveUp
-	}
-	return false
 }
 
 // activity returns the standing of a service without a problem.
@@ -193,7 +174,7 @@ func (c *Cluster) foundIn(s *api.ServiceEntry) (found *api.Problem, isPlanned bo
 		if f.Kind != api.KindService || f.Name != s.Spec.Name {
 			continue
 		}
-		if !f.Planned && !c.followsFromReboot(s, f.Code) {
+		if !isExcusedByFinder(f) && !c.isExcused(s, f.Code) {
 			return f, false
 		}
 		found = cmp.Or(found, f)

@@ -62,10 +62,7 @@ func (v *View) Service(name string) *api.Service { return v.Snap.ServiceByName(n
 // Tasks returns the tasks of a service, sorted by ID. The caller must not change the list.
 func (v *View) Tasks(svc *api.Service) []*api.Task {
 	if v.tasks == nil {
-		v.tasks = make(map[api.ServiceID][]*api.Task)
-		for _, t := range v.Snap.Tasks {
-			v.tasks[t.ServiceID] = append(v.tasks[t.ServiceID], t)
-		}
+		v.tasks = find.TasksByService(v.Snap)
 	}
 	tasks := v.tasks[svc.ID]
 	slices.SortFunc(tasks, func(a, b *api.Task) int { return cmp.Compare(a.ID, b.ID) }) // quick from the second time on
