@@ -19,9 +19,9 @@ func newFinishCommand(c *cli.Daemon) *cobra.Command {
 	return cli.AskFirst(&cobra.Command{
 		Use:   "finish",
 		Short: "End a rotation now, without waiting for absent nodes and users",
-		Long: `End a rotation now, without waiting for absent nodes and users (orch ca lists them). Nodes that are up
-get 15 seconds. Nodes that have not renewed have to leave and join again. Users that have not renewed
-need a new file from orch user renew.`,
+		Long: `End a rotation now, without waiting for absent nodes and users (orch ca lists them). Nodes that are
+up get 15 seconds. Nodes that have not renewed have to leave and join again. Users that have not
+renewed need a new file from orch user renew.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			status, err := finishRotation(cmd, c)
