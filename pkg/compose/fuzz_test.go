@@ -18,8 +18,8 @@ var otherFiles = regexp.MustCompile(`(?i)env_file|label_file`)
 // or return a problem without a message.
 func FuzzLoad(f *testing.F) {
 	seeds, err := filepath.Glob("testdata/*/*.yaml")
-	if err != nil {
-		f.Fatal(err)
+	if err != nil || len(seeds) == 0 {
+		f.Fatalf("no files in testdata: %v", err)
 	}
 	for _, file := range seeds {
 		content, err := os.ReadFile(file)

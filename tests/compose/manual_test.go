@@ -140,8 +140,8 @@ func filesBelow(t *testing.T, dir, extension string) (files []string) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
+	if err != nil || len(files) == 0 {
+		t.Fatalf("no %s files below %s: %v", extension, dir, err)
 	}
 	return files
 }

@@ -21,6 +21,7 @@ const recordsFile = "testdata/records.txt"
 // inspect visits the syntax of the program below dir, without tests. Pkg is the name of the node's package.
 func inspect(t *testing.T, dir string, visit func(pkg string, n ast.Node)) {
 	t.Helper()
+	files := 0
 	err := filepath.WalkDir(filepath.Join(root, dir), func(path string, _ fs.DirEntry, err error) error {
 		forTests := strings.HasSuffix(path, "_test.go") || strings.Contains(path, "clitest") || strings.Contains(path, "cmdtest")
 		if err != nil || !strings.HasSuffix(path, ".go") || forTests {
@@ -30,13 +31,14 @@ func inspect(t *testing.T, dir string, visit func(pkg string, n ast.Node)) {
 		if err != nil {
 			return err
 		}
+		files++
 		for n := range ast.Preorder(file) {
 			visit(file.Name.Name, n)
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
+	if err != nil || files == 0 {
+		t.Fatalf("%d files below %s: %v", files, dir, err)
 	}
 }
 

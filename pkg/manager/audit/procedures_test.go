@@ -42,8 +42,8 @@ type apiSource struct {
 func readAPI(t *testing.T) *apiSource {
 	t.Helper()
 	names, err := filepath.Glob("../../api/*.go")
-	if err != nil {
-		t.Fatal(err)
+	if err != nil || len(names) == 0 {
+		t.Fatalf("no source of pkg/api: %v", err)
 	}
 	source := &apiSource{types: make(map[string]ast.Expr), responses: make(map[string]ast.Expr)}
 	for _, name := range names {

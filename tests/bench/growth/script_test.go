@@ -54,8 +54,8 @@ func source(t *testing.T, path string) string {
 		all.Write(text)
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
+	if err != nil || all.Len() == 0 {
+		t.Fatalf("no text in %s: %v", path, err)
 	}
 	return all.String()
 }
