@@ -1,7 +1,7 @@
 // Package addresses is the feature of floating addresses. The managers store the list. The nodes choose the holders
 // among themselves, so an address needs no leader.
 //
-//   - keeper.go is each node's loop. It connects package election with gossip, and with the kernel (kernel.go).
+//   - keeper.go is each node's loop. It connects package addressholder with gossip, and with the kernel (kernel.go).
 //   - takeover.go brings the open connections of a claimed address. The kernel gets the address afterwards.
 //   - drain.go says when a drained node hands its addresses over, and host_ports.go which nodes answer more ports.
 //   - setup.go has what the loop needs from the cluster's state, and keeps it for the next daemon.
