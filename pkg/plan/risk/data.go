@@ -30,8 +30,9 @@ func (l *loss) lostData() lostData {
 		return d
 	}
 	for _, c := range d.records.LostWith(l.node) {
-		if current := d.records.Get(c.Volume).Current(c.Slot); current != nil {
-			d.copies = append(d.copies, current)
+		v := d.records.Get(c.Volume)
+		if lost := cmp.Or(v.LastUsedOn(c.Node, c.Slot), v.Current(c.Slot)); lost != nil {
+			d.copies = append(d.copies, lost)
 		}
 	}
 	for _, v := range d.records.All() { // a node may leave with the volumes of global services, but they are data too
@@ -150,7 +151,11 @@ func (d lostData) uses(svc *api.Service, m *api.Mount, c *volume.Copy) bool {
 	if c.Slot == 0 { // an old task may stay on a node that a paused update excludes
 		return d.hit[svc.ID] || find.Suits(&svc.Spec.Placement, d.node)
 	}
-	return c.Slot <= max(svc.Spec.Replicas, 1)
+	isElsewhere := func(o volume.Copy) bool {
+		return o.Slot == c.Slot && o.Node != c.Node && !o.Abandoned && slices.Contains(o.Services, svc.ID)
+	}
+	hasOwnCopy := !d.records.IsMirrored(c.Volume) && slices.ContainsFunc(d.records.Get(c.Volume).Copies, isElsewhere)
+	return c.Slot <= max(svc.Spec.Replicas, 1) && !hasOwnCopy
 }
 
 // lostCopy describes the loss of a volume's only current copy.

@@ -13,8 +13,22 @@ func (r *Records) OnlyOn(goes func(api.NodeID) bool) []api.VolumeCopy {
 		newer := func(o api.VolumeCopy) bool {
 			return o.Volume == c.Volume && o.Slot == c.Slot && o.Used > c.Used && !o.Abandoned && !goes(o.Node)
 		}
-		return !goes(c.Node) || c.Abandoned || r.IsCache(c.Volume) || slices.ContainsFunc(copies, newer)
+		if !goes(c.Node) || c.Abandoned || r.IsCache(c.Volume) {
+			return true
+		}
+		return slices.ContainsFunc(copies, newer) && r.Get(c.Volume).LastUsedOn(c.Node, c.Slot) == nil
 	})
+}
+
+// LastUsedOn returns a node's copy if a service's task in the slot has used it last, or nil. Services that share a volume
+// may each have their own copy for one slot, and only the newest of these is Current.
+func (v *Volume) LastUsedOn(node api.NodeID, slot int) *Copy {
+	for i := range v.Copies {
+		if c := &v.Copies[i]; c.Node == node && c.Slot == slot && !c.Abandoned && len(c.Services) > 0 {
+			return c
+		}
+	}
+	return nil
 }
 
 // PlanAbandon abandons all volume copies on the nodes selected by gone, except those of mirrors that survive.
