@@ -79,7 +79,8 @@ func (t *Task) EndedOnPurpose(svc *Service) bool {
 // BetweenRuns reports whether a task follows one that has ended on purpose, and is not ready yet. Its slot
 // counts as working, unless clients wait for it at a published port.
 func (t *Task) BetweenRuns(svc *Service) bool {
-	return !t.FirstReady.IsZero() && t.ReadySince.IsZero() && t.IsActive() && !svc.Spec.Published()
+	isNextRun := !t.FirstReady.IsZero() && t.ReadySince.IsZero()
+	return isNextRun && t.IsActive() && !svc.Spec.Published()
 }
 
 // WorksSince is when an update began to monitor the task's slot; zero if it has not. An exit on purpose does not

@@ -68,7 +68,8 @@ func (s *Server) healthEvents(ctx context.Context, last *api.Snapshot, until tim
 		}
 		for id, t := range view.Tasks {
 			before := last.Tasks[id]
-			if t.NodeID != s.cfg.Node || !t.IsRunning() || before != nil && before.IsRunning() {
+			wasRunning := before != nil && before.IsRunning()
+			if t.NodeID != s.cfg.Node || !t.IsRunning() || wasRunning {
 				continue
 			}
 			if e := s.healthEvent(ctx, task{t, view}); e != nil && matchesHealthEvent(filters, *e) {

@@ -56,7 +56,9 @@ func taskMatches(snap *api.Snapshot, t *api.Task, f dialect.Filters) bool {
 	svc := snap.Services[t.ServiceID]
 	var labels map[string]string
 	switch {
-	case svc == nil && !t.IsLive() && !snap.AwaitsRemoval(t), svc != nil && isOwn(svc) && len(f["service"]) == 0:
+	case svc == nil && !t.IsLive() && !snap.AwaitsRemoval(t):
+		return false
+	case svc != nil && isOwn(svc) && len(f["service"]) == 0:
 		return false
 	case len(f["_up-to-date"]) > 0 && (svc == nil || t.SpecVersion < svc.SpecVersion):
 		return false
@@ -120,10 +122,12 @@ func taskName(svc *api.Service, t *api.Task) string {
 
 // desiredState returns Swarm's desired state of a task. svc is nil if it was removed.
 func desiredState(svc *api.Service, t *api.Task) swarm.TaskState {
-	switch {
-	case svc == nil:
+	if svc == nil {
 		return swarm.TaskStateRemove
-	case svc.Spec.Mode.Job() && svc.Spec.Job == nil && t.SpecVersion >= svc.SpecVersion && (t.IsActive() || t.Completed(svc)):
+	}
+	isCurrentRun := svc.Spec.Mode.Job() && svc.Spec.Job == nil && t.SpecVersion >= svc.SpecVersion
+	switch {
+	case isCurrentRun && (t.IsActive() || t.Completed(svc)):
 		return swarm.TaskStateComplete
 	case t.IsActive():
 		return swarm.TaskStateRunning

@@ -11,8 +11,7 @@ import (
 	"github.com/orch-dev/orch/pkg/plan/network"
 )
 
-// publishAt publishes web2 with a host_ip. The frontends are those that pkg/plan/network plans for the addresses that the
-// nodes have now.
+// publishAt publishes web2 on one host_ip. It plans each node's frontends from that node's present addresses.
 func (c *cluster) publishAt(hostIP netip.Addr) {
 	c.t.Helper()
 	web := c.web[1]

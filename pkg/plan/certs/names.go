@@ -1,5 +1,5 @@
 // Package certs decides which certificates the front door needs, who issues them, and when. It is pure:
-// pkg/frontdoor/acme does what it says.
+// pkg/frontdoor/acme carries out its plans.
 package certs
 
 import (

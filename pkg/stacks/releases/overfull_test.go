@@ -9,7 +9,8 @@ import (
 	"github.com/orch-dev/orch/pkg/plan/capacity"
 )
 
-// heavyJob returns a job of which each run counts as 100 tasks. Only one run exists at a time, which keeps a test quick.
+// heavyJob returns a job with a large variable, so that each run counts as 100 tasks against the limit.
+// The runs take turns, which keeps the test quick.
 func heavyJob(runs int) api.ServiceSpec {
 	spec := service("batch", "job")
 	spec.Replicas, spec.MaxConcurrent = runs, 1

@@ -88,5 +88,8 @@ func IsOnNode(t api.TaskEntry) bool {
 	if t.Status.State == api.TaskOrphaned {
 		return t.NodeBack
 	}
-	return (!t.Status.Removed || t.Status.Kept) && !(t.NodeDown && !t.IsLive())
+	if t.NodeDown && !t.IsLive() {
+		return false
+	}
+	return !t.Status.Removed || t.Status.Kept
 }

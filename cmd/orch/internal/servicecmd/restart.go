@@ -80,7 +80,8 @@ func checkReplaced(cmd *cobra.Command, c *cli.Daemon, s api.RestartedService, re
 			continue
 		}
 		for _, next := range all {
-			if next.SlotKey() == old.SlotKey() && next.CompareAge(&old.Task) > 0 && next.Meta.Modified > restarted && !next.IsLive() {
+			isReplacement := next.SlotKey() == old.SlotKey() && next.CompareAge(&old.Task) > 0
+			if isReplacement && next.Meta.Modified > restarted && !next.IsLive() {
 				return fmt.Errorf("%s was not restarted, and keeps running: its replacement has ended: %s", name, cmp.Or(next.Status.Message, string(next.Status.State)))
 			}
 		}
