@@ -426,3 +426,32 @@ func BenchmarkSharersThatWait(b *testing.B) {
 		d.step()
 	}
 }
+
+// The user has put the files on a node, which is down at the first deploy.
+func TestFirstDeployWhileANodeIsDown(t *testing.T) {
+	d := newDisks(t)
+	d.mkdir("n3", "/srv/d", true)
+	d.lose("n3")
+	data := mounting("a", "/srv/d:/data")
+	d.refuses(d.stack(data), "may exist only on n3")
+
+	d.do(d.stack(
+		mounting("logs", "/srv/logs:/var/log/app"), mounting("global", "/srv/g:/data", "deploy: {mode: global}"),
+		mounting("elsewhere", "/srv/e:/data", "deploy: {placement: {constraints: [node.hostname!=n3]}}"),
+	))
+
+	d.changeNode("n3", func(n *api.Node) { n.State = api.NodeReady })
+	d.mustFindFiles("shop_a", "/srv/d")
+	d.do(d.stack(data))
+	d.runsOn("a.1 n3")
+}
+
+func TestDrainedNodeThatIsDownHoldsUpNoDirectory(t *testing.T) {
+	d := newDisks(t)
+	d.lose("n3")
+	data := mounting("a", "/srv/d:/data")
+	d.refuses(d.stack(data), "`orch node drain n3`")
+	d.do(availability("n3", api.AvailabilityDrain))
+	d.do(d.stack(data))
+	d.runsOn("a.1 n1")
+}

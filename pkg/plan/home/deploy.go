@@ -128,6 +128,8 @@ func (j *judgement) judge(svc *api.Service, m *api.Mount) {
 	case isNowhere && !d.Made && len(at.silent) > 0:
 		j.problems = append(j.problems, fmt.Sprintf("service %s mounts %s, which may exist only on %s, and that node does not answer: try again",
 			svc.Spec.Name, m.NodePath(), j.hostnames(at.silent)))
+	case isNowhere && !d.Made && mayCreate && j.mayBeOnALostNode(svc, m, at):
+		j.refuseGuess(svc, m, j.undrained(at.away))
 	case mayCreate && (isNowhere || !m.ReadOnly && j.spreads(svc, m)):
 		d.Made = true
 		j.checkVersions(svc, at)
@@ -188,6 +190,22 @@ func (j *judgement) refuseVanished(svc *api.Service, m *api.Mount, nodes []api.N
 	}
 	j.problems = append(j.problems, fmt.Sprintf("service %s has its %s in %s, which does not exist on %s: bring the data there, as by mounting its disk. "+
 		"To start empty, create the directory", svc.Spec.Name, what, m.NodePath(), j.hostnames(nodes)))
+}
+
+// mayBeOnALostNode reports whether a node that is down may have the files that a service expects in a directory.
+func (j *judgement) mayBeOnALostNode(svc *api.Service, m *api.Mount, at sighting) bool {
+	return mayBeData(&svc.Spec, m) && !j.spreads(svc, m) && len(j.undrained(at.away)) > 0
+}
+
+// undrained leaves out the nodes on which the user wants no tasks.
+func (j *judgement) undrained(nodes []api.NodeID) []api.NodeID {
+	return slices.DeleteFunc(slices.Clone(nodes), func(id api.NodeID) bool { return j.snap.Nodes[id].Availability == api.AvailabilityDrain })
+}
+
+func (j *judgement) refuseGuess(svc *api.Service, m *api.Mount, lost []api.NodeID) {
+	j.problems = append(j.problems, fmt.Sprintf("service %s mounts %s, which may exist only on %s, and that node is down: deploy when it is back. "+
+		"To start empty, create the directory on another node, or run `orch node drain %s`",
+		svc.Spec.Name, m.NodePath(), j.hostnames(lost), j.snap.Nodes[lost[0]].Hostname))
 }
 
 // spreads reports whether each task of a service needs a directory of its own, also if some nodes have that path.
