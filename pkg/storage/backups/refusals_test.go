@@ -68,3 +68,11 @@ func TestTransferEndsBesideAnotherCopyOfItsSlot(t *testing.T) {
 	c.loseContainers("n2")
 	c.runs("shop_db.1 on n2", "shop_web.1 on n3")
 }
+
+func TestMoveOntoAnotherCopyOfItsSlotIsRefused(t *testing.T) {
+	c := withSeparateCopies(t, withReader)
+	move := request(api.TransferMove, "n3")
+	move.From = "n1"
+	_, err := c.start(move)
+	wantRefusal(t, err, "node n3 has its own current copy of shop_data")
+}
