@@ -133,7 +133,7 @@ func (v *View) noteUseless(f *facts, svc *api.Service) {
 			f.exited = &api.OutcomePart{Why: verdict.Why, Do: verdict.Do}
 		}
 	}
-	mayBeEmptied := svc.Update != nil && database.RecognizeService(&svc.Spec).Starts()
+	mayBeEmptied := svc.Update != nil && differInVolumes(v.Tasks(svc))
 	for _, t := range v.Tasks(svc) {
 		if t.SpecVersion != svc.SpecVersion || !t.IsWanted() {
 			continue
@@ -146,7 +146,7 @@ func (v *View) noteUseless(f *facts, svc *api.Service) {
 			f.misplaced = &api.OutcomePart{Why: problem.Why, Do: "to fix that, " + problem.Do}
 		}
 		if mayBeEmptied {
-			f.misplaced = cmp.Or(f.misplaced, v.emptiedDatabase(svc, t))
+			f.misplaced = cmp.Or(f.misplaced, v.leftData(svc, t))
 		}
 	}
 }

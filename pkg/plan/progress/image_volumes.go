@@ -1,34 +1,63 @@
 package progress
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"slices"
 
 	"github.com/orch-dev/orch/pkg/api"
+	"github.com/orch-dev/orch/pkg/plan/database"
 )
 
-// ImageVolumes is how the volumes that a task's image declares differ from those of the version before it. No plan can
-// foresee that: a node knows them only when it has the image. Mounts of the spec are left out.
-type ImageVolumes struct {
-	Left  []string // the mount points at which the version before had files
-	Added []string
-}
+// A node knows the volumes that an image declares only when it has the image. So no plan can foresee how they change.
 
-// ImageVolumesOf compares a running task with the last one of an earlier version that has served in its slot.
-func ImageVolumesOf(t *api.Task, tasks []*api.Task) ImageVolumes {
+// AddedVolumes returns the volumes that the image of a running task declares, and that the version before it in its
+// slot did not have.
+func AddedVolumes(t *api.Task, tasks []*api.Task) []string {
 	has := declaredBy(t, t)
 	earlier := servedBefore(t, tasks)
 	if len(earlier) == 0 {
-		return ImageVolumes{Added: has}
+		return has
 	}
-	before := earlier[len(earlier)-1]
-	had := declaredBy(before, t)
-	isNoLoss := func(target string) bool { return slices.Contains(has, target) || before.Status.Files.Empty.Has(target) }
-	return ImageVolumes{
-		Left:  slices.DeleteFunc(slices.Clone(had), isNoLoss),
-		Added: slices.DeleteFunc(slices.Clone(has), func(target string) bool { return slices.Contains(had, target) }),
+	had := declaredBy(earlier[len(earlier)-1], t)
+	return slices.DeleteFunc(has, func(target string) bool { return slices.Contains(had, target) })
+}
+
+// leftVolumes returns the anonymous volumes in which a task had files, and that the next one lacks.
+func leftVolumes(before, next *api.Task) []string {
+	has := declaredBy(next, next)
+	return slices.DeleteFunc(declaredBy(before, next), func(target string) bool {
+		return slices.Contains(has, target) || before.Status.Files.Empty.Has(target)
+	})
+}
+
+// scratchDirs have no files that a program needs after its restart.
+var scratchDirs = []string{"/run", "/tmp", "/var/cache", "/var/log", "/var/run", "/var/tmp"}
+
+// isExpendable reports whether nobody misses an anonymous volume of a task that is no database. If the spec had the
+// volume, the user has removed it, and the plan has said so.
+func isExpendable(t *api.Task, target string) bool {
+	return isMountedBy(t, target) || slices.ContainsFunc(scratchDirs, func(dir string) bool { return api.IsWithin(target, dir) })
+}
+
+func isMountedBy(t *api.Task, target string) bool {
+	return slices.ContainsFunc(t.Spec.Mounts, func(m api.Mount) bool { return path.Clean(m.Target) == target })
+}
+
+// differInVolumes reports whether the tasks that run or have served have different anonymous volumes.
+func differInVolumes(tasks []*api.Task) bool {
+	var first *api.Task
+	for _, t := range tasks {
+		if !t.IsRunning() && t.ReadySince.IsZero() {
+			continue
+		}
+		first = cmp.Or(first, t)
+		if t.Status.AnonymousVolumes != first.Status.AnonymousVolumes {
+			return true
+		}
 	}
+	return false
 }
 
 // servedBefore returns the tasks of earlier versions that have served in a task's slot, oldest first.
@@ -45,19 +74,24 @@ func servedBefore(t *api.Task, tasks []*api.Task) (earlier []*api.Task) {
 
 // declaredBy returns the mount points of a task's anonymous volumes at which the spec of next has no mount.
 func declaredBy(t, next *api.Task) []string {
-	return slices.DeleteFunc(api.MountPoints(t.Status.AnonymousVolumes).All(), func(target string) bool {
-		return slices.ContainsFunc(next.Spec.Mounts, func(m api.Mount) bool { return path.Clean(m.Target) == target })
-	})
+	return slices.DeleteFunc(api.MountPoints(t.Status.AnonymousVolumes).All(), func(target string) bool { return isMountedBy(next, target) })
 }
 
-// emptiedDatabase says that a database's new image has left the files behind; nil if it has not.
-func (v *View) emptiedDatabase(svc *api.Service, t *api.Task) *api.OutcomePart {
+// leftData says that a task's new image has left the files of its slot behind; nil if it has not.
+func (v *View) leftData(svc *api.Service, t *api.Task) *api.OutcomePart {
 	if !t.IsRunning() || svc.Update.IsRollback() {
 		return nil
 	}
-	tasks := v.Tasks(svc)
-	left := ImageVolumesOf(t, tasks).Left
-	if len(left) == 0 || returnsToVolumes(t, servedBefore(t, tasks)) {
+	earlier := servedBefore(t, v.Tasks(svc))
+	if len(earlier) == 0 {
+		return nil
+	}
+	before := earlier[len(earlier)-1]
+	left := leftVolumes(before, t)
+	if !database.RecognizeService(&svc.Spec).Starts() {
+		left = slices.DeleteFunc(left, func(target string) bool { return isExpendable(before, target) })
+	}
+	if len(left) == 0 || returnsToVolumes(t, earlier) {
 		return nil
 	}
 	return &api.OutcomePart{

@@ -39,17 +39,12 @@ func imageVolumeWarnings(list []api.TaskEntry, version api.Index) (warnings []st
 		if next.SpecVersion != version || !next.IsRunning() {
 			continue
 		}
-		volumes := progress.ImageVolumesOf(next, tasks)
-		for _, target := range volumes.Left {
-			warnings = append(warnings, fmt.Sprintf("service %[1]s has started without its data in %[2]s: the new image has no volume there. "+
-				"The data is still on its node, and `orch service rollback %[1]s` returns to it", next.ServiceName, target))
-		}
 		if misplaced := database.MisplacedIn(next); misplaced != nil {
 			problem := misplaced.Problem(next.ServiceName)
 			warnings = append(warnings, fmt.Sprintf("service %s: %s. To fix that, %s", problem.Name, problem.Why, problem.Do))
 			continue
 		}
-		for _, target := range volumes.Added {
+		for _, target := range progress.AddedVolumes(next, tasks) {
 			if database.Recognize(&next.Spec).IsMounted() && next.Status.Files.Empty.Has(target) {
 				continue // a ready server has made its files. Another program may only begin to write later
 			}

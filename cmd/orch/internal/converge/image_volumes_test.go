@@ -22,7 +22,6 @@ func TestImageVolumeWarnings(t *testing.T) {
 		want  string
 	}{
 		"a named volume above the image's": {[]api.TaskEntry{task(2, api.TaskRunning, "/pg/data", parent)}, "its image keeps /pg/data in an anonymous volume"},
-		"the image's volume moves":         {[]api.TaskEntry{old, task(2, api.TaskRunning, "", parent)}, "has started without its data in /pg/data"},
 		"the image's volume stays":         {[]api.TaskEntry{old, task(2, api.TaskRunning, "/pg/data", parent)}, ""},
 		"the file declares it":             {[]api.TaskEntry{task(2, api.TaskRunning, "/data", api.Mount{Type: api.MountVolume, Target: "/data"})}, ""},
 		"the service has not changed":      {[]api.TaskEntry{task(1, api.TaskRunning, "/data")}, ""},
