@@ -2,6 +2,7 @@ package dataplane_test
 
 import (
 	"fmt"
+	"net/netip"
 	"testing"
 	"time"
 
@@ -21,6 +22,16 @@ func (n *node) pathProbe() (probe *dataplane.PathProbe, answers <-chan uint64) {
 	return probe, numbers
 }
 
+// sendProbe sends one probe. Send gives up after a moment, and an emulated CPU can stand still for longer.
+func sendProbe(t *testing.T, probe *dataplane.PathProbe, to netip.Addr, number uint64) {
+	t.Helper()
+	for deadline := time.Now().Add(patience); !probe.Send(to, number, 0); time.Sleep(time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("probe %d cannot be sent", number)
+		}
+	}
+}
+
 func wantAnswer(t *testing.T, answers <-chan uint64, want uint64) {
 	t.Helper()
 	select {
@@ -38,11 +49,11 @@ func testPathProbes(t *testing.T, c *cluster) {
 	c.apply(c.backends(1, 2, 3)...)
 	from, to := c.nodes[0], c.nodes[1]
 	probe, answers := from.pathProbe()
-	probe.Send(to.addr, 1, 0)
+	sendProbe(t, probe, to.addr, 1)
 	wantAnswer(t, answers, 1)
 
 	from.nft(`table inet stateless { chain in { type filter hook input priority 0; iif != lo meta l4proto udp drop; }; }`)
-	probe.Send(to.addr, 2, 0)
+	sendProbe(t, probe, to.addr, 2)
 	wantAnswer(t, answers, 2)
 	from.nft("delete table inet stateless")
 
@@ -51,13 +62,13 @@ func testPathProbes(t *testing.T, c *cluster) {
 	defer c.wire.nft("delete table netdev oneway")
 	answered := func() uint64 { return to.stats().Verdicts["answered-probe"].Packets }
 	before := answered()
-	probe.Send(to.addr, 3, 0)
+	sendProbe(t, probe, to.addr, 3)
 	for deadline := time.Now().Add(patience); answered() == before; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatal("the probe has not arrived")
 		}
 	}
-	probe.Send(c.nodes[2].addr, 4, 0)
+	sendProbe(t, probe, c.nodes[2].addr, 4)
 	wantAnswer(t, answers, 4)
 	from.wantProbe(to, 1500) // doctor's probes tell the directions apart
 }

@@ -42,7 +42,7 @@ func TestTakeOverFromLastRelease(t *testing.T) {
 					open.mustAnswer(n.name + " has its plan again")
 					if n == c.nodes[0] && round == 0 { // the others still run the release
 						probe, answers := n.pathProbe()
-						probe.Send(c.nodes[1].addr, 1, 0)
+						sendProbe(t, probe, c.nodes[1].addr, 1)
 						wantAnswer(t, answers, 1)
 					}
 				}
