@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"fmt"
 	"testing"
 
@@ -41,5 +42,19 @@ func TestEncodeUpTo(t *testing.T) {
 	}
 	if diff := cmp.Diff(whole.Snapshot(), parts.Snapshot(), cmpopts.IgnoreUnexported(api.Snapshot{})); diff != "" {
 		t.Errorf("states (-one entry +several):\n%s", diff)
+	}
+}
+
+// A large plan is encoded in many entries. It would take quadratic time if each looked at all the changes after it.
+func TestEntryHasTheFormatOfItsOwnChanges(t *testing.T) {
+	changes := []api.Change{
+		{Network: &api.Network{ID: "n", Name: "net", Number: 1}},
+		{Record: &api.Record{Kind: api.VolumeImports.Name}},
+	}
+	for i, want := range []api.Format{api.UsualFormat, api.NewestFormat} {
+		data, _, err := EncodeUpTo(changes[i:], 1)
+		if err != nil || !bytes.HasPrefix(data, fmt.Appendf(nil, `{"v":%d,`, want)) {
+			t.Errorf("entry %d is %s (%v), want the format %d", i, data, err, want)
+		}
 	}
 }
