@@ -17,9 +17,8 @@ import (
 // backend.
 func sync(out *results, opt options) error {
 	endpoints := opt.frontends * opt.fanout
-	n, err := newNode(0, dataplane.Config{
-		MaxFrontends: uint32(opt.frontends) + 1, MaxBackends: uint32(endpoints) + 1, MaxEndpoints: uint32(endpoints),
-	})
+	room := uint32(endpoints + opt.fanout + 1) // for one more frontend's: with full maps, each change computes the whole state
+	n, err := newNode(0, dataplane.Config{MaxFrontends: uint32(opt.frontends) + 1, MaxBackends: room, MaxEndpoints: room})
 	if err != nil {
 		return err
 	}
