@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/orch-dev/orch/pkg/lab"
 )
 
@@ -34,19 +36,27 @@ type userCase struct {
 // cases has the cases of all files of this package, which add them in init.
 var cases []userCase
 
+// The cases mostly wait, so together they count as one lab. With t.Parallel, each would take the place of a lab.
+const casesAtOnce = 3
+
 func TestCases(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, lab.Options{Datapath: lab.DatapathTC})
+	var running errgroup.Group
+	running.SetLimit(casesAtOnce)
 	for _, tc := range cases {
-		t.Run(tc.name, func(t *testing.T) {
-			t.Parallel()
-			d := &desk{cluster: c, dir: t.TempDir(), env: []string{"IMAGE=" + probeImage("v1")}}
-			if err := os.CopyFS(d.dir, os.DirFS(filepath.Join("testdata", "cases", tc.name))); err != nil {
-				t.Fatal(err)
-			}
-			tc.run(t, d)
+		running.Go(func() error {
+			t.Run(tc.name, func(t *testing.T) { tc.run(t, newCaseDesk(t, c, tc.name)) })
+			return nil
 		})
 	}
+	running.Wait()
+}
+
+func newCaseDesk(t *testing.T, c *cluster, name string) *desk {
+	d := &desk{cluster: c, dir: t.TempDir(), env: []string{"IMAGE=" + probeImage("v1")}}
+	mustDo(t, os.CopyFS(d.dir, os.DirFS(filepath.Join("testdata", "cases", name))))
+	return d
 }
 
 // desk is where a case's user works: a directory on the node n1.

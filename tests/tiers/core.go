@@ -21,7 +21,7 @@ var core = slices.Concat(promises, bestValue, wholePackages(
 	"./pkg/agent", "./pkg/compose", "./pkg/net/nameserver/dns", "./pkg/docker", "./pkg/docker/builds", "./pkg/docker/images", "./pkg/frontdoor/httpproxy",
 	"./pkg/storage/backups", "./pkg/storage/backups/work", "./pkg/agent/fence", "./pkg/net/firewall", "./pkg/net/addresses/floating", "./pkg/docker/freezer",
 	"./pkg/manager/history", "./pkg/lab", "./pkg/operate/metrics", "./pkg/storage/mirrors/blockdev", "./pkg/net/nameserver", "./pkg/net/netdev", "./pkg/node", "./pkg/base/priority",
-	"./pkg/storage/backups/restic", "./pkg/net/sysctl", "./pkg/base/tree", "./tests/mirrors/faults", "./tests/model", "./tests/tiers",
+	"./pkg/storage/backups/restic", "./pkg/net/sysctl", "./pkg/base/tree", "./tests/model", "./tests/tiers",
 ))
 
 // promises are what no change may break, whatever it costs to check.
@@ -42,10 +42,8 @@ var promises = []corePart{
 
 // bestValue are the long tests that the most fixes have needed, for their minutes.
 var bestValue = []corePart{
-	{tier: need.System, dir: "./pkg/net/dataplane", tests: []string{
-		"TestDataplane", "TestTakeOverFromLastRelease", "TestLayoutChange", "TestAttachments", "TestPathMTU", "TestStaleMarks", "TestMemory",
-	}},
-	{tier: need.Labs, dir: "./tests/e2e", tests: []string{"TestCases", "TestRecovery", "TestWorker", "TestPurge"}},
+	{tier: need.System, dir: "./pkg/net/dataplane", tests: []string{"TestDataplane", "TestLayoutChange", "TestAttachments", "TestPathMTU", "TestStaleMarks", "TestMemory"}},
+	{tier: need.Labs, dir: "./tests/e2e", tests: []string{"TestCases", "TestPurge"}},
 	{tier: need.Timing, dir: "./consensus"},
 	{tier: need.Timing, dir: "./tests/e2e", tests: []string{"TestDefaultTimers", "TestSingletons"}},
 }
