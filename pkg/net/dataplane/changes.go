@@ -12,7 +12,7 @@ import (
 )
 
 // Most plans follow a step of a task on another node. They differ from the last plan in a few endpoints and backends,
-// and the rest of the state is not computed again. Comparing two plans is quick, because unchanged lists share their memory.
+// and the rest of the state is not computed again.
 
 // changes has the entries in which a plan differs from the last one.
 type changes struct {
