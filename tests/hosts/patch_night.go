@@ -103,7 +103,8 @@ func (n *night) protectBlog(ctx context.Context) error {
 		changesNothing = "orch deploy -c compose.yaml -c safe.yaml --plan --exit-code"
 		isRefused      = "! orch deploy </dev/null" // without safe.yaml, and without a terminal to confirm that
 	)
-	later := step{dir: fixes[0].dir, command: "cat safe.yaml && " + changesNothing + " && " + isRefused + " && rm safe.yaml"}
+	commands := []string{"cat safe.yaml", changesNothing, isRefused, "rm safe.yaml"}
+	later := step{dir: fixes[0].dir, command: strings.Join(commands, " && ")}
 	_, err = n.typeIn(ctx, later.inDir())
 	n.verdict("a later deploy keeps the protection", err)
 	_, err = n.typeIn(ctx, "orch service create --name hello --replicas 2 --publish 8080:80 --accept firewall:hello traefik/whoami:v1.10 && orch risks")

@@ -114,6 +114,7 @@ func (j *judgement) judge(svc *api.Service, m *api.Mount) {
 	}
 	mayCreate := d.Made || slices.Contains(j.MayCreate, m.Source) && !isFile(source)
 	isNowhere := len(at.have) == 0
+	isFirstUse := isNowhere && !d.Made
 	used := j.usedOn(svc, m)
 	switch {
 	case len(at.lack) == 0:
@@ -125,10 +126,10 @@ func (j *judgement) judge(svc *api.Service, m *api.Mount) {
 		d.Nodes = slices.Concat(at.silent, at.away)
 	case isNowhere && !isNew && j.hasMovableData(svc, m):
 		j.refuseVanished(svc, m, at.lack)
-	case isNowhere && !d.Made && len(at.silent) > 0:
+	case isFirstUse && len(at.silent) > 0:
 		j.problems = append(j.problems, fmt.Sprintf("service %s mounts %s, which may exist only on %s, and that node does not answer: try again",
 			svc.Spec.Name, m.NodePath(), j.hostnames(at.silent)))
-	case isNowhere && !d.Made && mayCreate && j.mayBeOnALostNode(svc, m, at):
+	case isFirstUse && mayCreate && j.mayBeOnALostNode(svc, m, at):
 		j.refuseGuess(svc, m, j.undrained(at.away))
 	case mayCreate && (isNowhere || !m.ReadOnly && j.spreads(svc, m)):
 		d.Made = true

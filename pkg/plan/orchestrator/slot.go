@@ -95,8 +95,8 @@ func (p *planner) forget(svc *api.Service, wanted, surplus []*slot) {
 
 // forgetKeepingCount deletes the ended tasks that the restart policy does not need. The exits of a deleted task in the
 // current row pass to the next newer task. So a large MaxAttempts keeps more tasks only within a window.
-// A slot keeps its last api.KeptTasks ended tasks. To count restarts, it also keeps those that ended within the
-// policy's window, but at most MaxAttempts+1 of them.
+// A slot remembers only its newest ended tasks: api.KeptTasks of them. If the restart policy has a window, the slot
+// must count the restarts in that time. So it also remembers up to MaxAttempts+1 tasks that ended in the window.
 func (s *slot) forgetKeepingCount(svc *api.Service) {
 	ended, policy := s.ended(), svc.Spec.Restart
 	if len(ended) <= api.KeptTasks {
