@@ -17,10 +17,10 @@ type corePart struct {
 // core is what CORE=1 leaves of the tiers system, e2e and timing. .ci/run has 40 minutes for it and for the other
 // tiers, so a test joins only in place of another, or while the gate has time to spare.
 var core = slices.Concat(promises, bestValue, wholePackages(
-	"./cmd/orch/internal/contextcmd", "./cmd/orch/internal/packages", "./cmd/orch/internal/remote", "./cmd/orch/internal/upgrade", "./cmd/orch/internal/volumecmd",
-	"./pkg/agent", "./pkg/compose", "./pkg/net/nameserver/dns", "./pkg/docker", "./pkg/docker/builds", "./pkg/docker/images", "./pkg/frontdoor/httpproxy",
+	"./cmd/orch/internal/contextcmd", "./cmd/orch/internal/remote", "./cmd/orch/internal/upgrade", "./cmd/orch/internal/volumecmd",
+	"./pkg/agent", "./pkg/compose", "./pkg/net/nameserver/dns", "./pkg/docker", "./pkg/frontdoor/httpproxy",
 	"./pkg/storage/backups", "./pkg/storage/backups/work", "./pkg/agent/fence", "./pkg/net/firewall", "./pkg/net/addresses/floating", "./pkg/docker/freezer",
-	"./pkg/manager/history", "./pkg/lab", "./pkg/operate/metrics", "./pkg/storage/mirrors/blockdev", "./pkg/net/nameserver", "./pkg/net/netdev", "./pkg/node", "./pkg/base/priority",
+	"./pkg/manager/history", "./pkg/lab", "./pkg/storage/mirrors/blockdev", "./pkg/net/nameserver", "./pkg/net/netdev", "./pkg/node", "./pkg/base/priority",
 	"./pkg/storage/backups/restic", "./pkg/net/sysctl", "./pkg/base/tree", "./tests/model", "./tests/tiers",
 ))
 
@@ -42,10 +42,10 @@ var promises = []corePart{
 
 // bestValue are the long tests that the most fixes have needed, for their minutes.
 var bestValue = []corePart{
-	{tier: need.System, dir: "./pkg/net/dataplane", tests: []string{"TestDataplane", "TestLayoutChange", "TestAttachments", "TestPathMTU", "TestStaleMarks", "TestMemory"}},
-	{tier: need.Labs, dir: "./tests/e2e", tests: []string{"TestCases", "TestPurge"}},
+	{tier: need.System, dir: "./pkg/net/dataplane", tests: []string{"TestDataplane", "TestAttachments", "TestPathMTU", "TestStaleMarks", "TestMemory"}},
+	{tier: need.Labs, dir: "./tests/e2e", tests: []string{"TestCases"}},
 	{tier: need.Timing, dir: "./consensus"},
-	{tier: need.Timing, dir: "./tests/e2e", tests: []string{"TestDefaultTimers", "TestSingletons"}},
+	{tier: need.Timing, dir: "./tests/e2e", tests: []string{"TestDefaultTimers"}},
 }
 
 func wholePackages(dirs ...string) (parts []corePart) {
