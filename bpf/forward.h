@@ -73,7 +73,8 @@ static __always_inline int balance(struct __sk_buff *skb, const struct node_conf
 	case REFUSED:
 		return forbid(skb, p, t.refusal);
 	case WAITS:
-		count_waiting(copy.id, p->saddr, p->seq);
+		if (is_syn(p))
+			count_waiting(copy.id, p->saddr, p->seq);
 		tc_count(skb, WAITING);
 		return TC_ACT_SHOT;
 	case OUTBOUND:

@@ -49,6 +49,15 @@ struct {
 	__type(value, __u64);
 } handovers SEC(".maps");
 
+/* Floating address -> end of the wait for its flows, likewise: see awaits_flows. */
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(max_entries, 256);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, __be32);
+	__type(value, __u64);
+} takeovers SEC(".maps");
+
 /* Per CPU, because an update from another CPU could tear a value while it is read. */
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_HASH);

@@ -130,6 +130,7 @@
  *   entrances      hash      device -> what arrives there       by user space
  *   floating       hash      the cluster's floating addresses   by user space
  *   handovers      hash      floating address -> end of a move  by user space
+ *   takeovers      hash      likewise, at the new holder        by user space
  *   hops           hash      node -> next hop, per CPU          on all nodes
  *   neighbours     array     next hop -> last use by the kernel on all nodes
  *   endpoints      hash      task address -> node, veth         by user space

@@ -546,6 +546,7 @@ const (
 	OrchMapSessions6         = "sessions6"
 	OrchMapShares            = "shares"
 	OrchMapTables            = "tables"
+	OrchMapTakeovers         = "takeovers"
 	OrchMapTalks             = "talks"
 	OrchMapUdpBriefFlows     = "udp_brief_flows"
 	OrchMapUdpBriefFlows6    = "udp_brief_flows6"
@@ -677,6 +678,7 @@ type OrchMapSpecs struct {
 	Sessions6         *ebpf.MapSpec `ebpf:"sessions6"`
 	Shares            *ebpf.MapSpec `ebpf:"shares"`
 	Tables            *ebpf.MapSpec `ebpf:"tables"`
+	Takeovers         *ebpf.MapSpec `ebpf:"takeovers"`
 	Talks             *ebpf.MapSpec `ebpf:"talks"`
 	UdpBriefFlows     *ebpf.MapSpec `ebpf:"udp_brief_flows"`
 	UdpBriefFlows6    *ebpf.MapSpec `ebpf:"udp_brief_flows6"`
@@ -774,6 +776,7 @@ type OrchMaps struct {
 	Sessions6         *ebpf.Map `ebpf:"sessions6"`
 	Shares            *ebpf.Map `ebpf:"shares"`
 	Tables            *ebpf.Map `ebpf:"tables"`
+	Takeovers         *ebpf.Map `ebpf:"takeovers"`
 	Talks             *ebpf.Map `ebpf:"talks"`
 	UdpBriefFlows     *ebpf.Map `ebpf:"udp_brief_flows"`
 	UdpBriefFlows6    *ebpf.Map `ebpf:"udp_brief_flows6"`
@@ -839,6 +842,7 @@ func (m *OrchMaps) Close() error {
 		m.Sessions6,
 		m.Shares,
 		m.Tables,
+		m.Takeovers,
 		m.Talks,
 		m.UdpBriefFlows,
 		m.UdpBriefFlows6,

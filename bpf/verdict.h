@@ -66,7 +66,7 @@ enum verdict {
 	DROP_NOT_IN_REACH, /* the task may not call the destination */
 
 	/* Left unanswered. It is no drop for users, because the client repeats it. */
-	WAITING, /* a SYN, while the service's next task is on its way: see wait.h */
+	WAITING, /* for the service's next task (wait.h), or for its flow (awaits_flows) */
 
 	/* Counted in addition to the verdict of a first fragment: see fragments.h. */
 	DROP_FRAGMENT_ORDER, /* an earlier fragment of the datagram went to another receiver */

@@ -23,4 +23,5 @@ type OpenFlow struct {
 	Port     uint16         `json:"port"` // the published one
 	Task     netip.Addr     `json:"task"`
 	Idle     time.Duration  `json:"idle,omitempty"`
+	Opening  bool           `json:"opening,omitempty"` // TCP's handshake is not complete
 }

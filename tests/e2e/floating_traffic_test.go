@@ -12,15 +12,18 @@ import (
 	"time"
 
 	"github.com/orch-dev/orch/pkg/lab"
+	"github.com/orch-dev/orch/pkg/plan/addressholder"
 )
+
+const nearPort = 8082 // of the service with prefer: local
 
 var (
 	siteAddr  = netip.MustParseAddr("10.201.0.200")
 	siteAddrs = []netip.Addr{siteAddr, lab.Addr6(siteAddr)}
 )
 
-// TestFloatingTraffic has clients of an IPv4 and an IPv6 address, whose holder is drained and then loses
-// its power.
+// TestFloatingTraffic has clients of an IPv4 and an IPv6 address. The addresses move by command, by a drain,
+// and after a power loss.
 func TestFloatingTraffic(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, lab.Options{Datapath: lab.DatapathTC})
@@ -30,8 +33,33 @@ func TestFloatingTraffic(t *testing.T) {
 		c.run(t, "n1", "address", "add", addr.String())
 		c.moveAddress(t, addr, "n2")
 	}
+	t.Run("move", func(t *testing.T) { moveUnderLoad(t, c, "n1", "n3", "n2") })
 	t.Run("drain", func(t *testing.T) { drainHolder(t, c, "n2") })
 	t.Run("power loss", func(t *testing.T) { loseHolder(t, c, "n3") })
+}
+
+// moveUnderLoad opens connections without a pause. Each holder gives them to its own task, so no two choose alike.
+func moveUnderLoad(t *testing.T, c *cluster, holders ...string) {
+	const clientsOfAnAddress = 4
+	ctx, cancel := context.WithCancel(t.Context())
+	k := &askers{cancel: cancel}
+	defer k.end()
+	for _, addr := range siteAddrs {
+		for range clientsOfAnAddress {
+			v := c.byPort(netip.AddrPortFrom(addr, nearPort), false, k.countConnection)
+			mustDo(t, v.ask(ctx, 0))
+			k.workers.Go(func() { k.visit(ctx, v, addr.String(), 0) })
+		}
+	}
+	start := time.Now()
+	for _, holder := range holders {
+		for _, addr := range siteAddrs {
+			c.moveAddress(t, addr, holder)
+		}
+		pause(ctx, addressholder.Linger)
+	}
+	k.end()
+	k.noFailures(t, "clients of the moving addresses", start)
 }
 
 func drainHolder(t *testing.T, c *cluster, holder string) {
@@ -44,11 +72,7 @@ func drainHolder(t *testing.T, c *cluster, holder string) {
 		for _, keep := range []bool{false, true} {
 			byName, err := byTCP([]string{"app.internal"}, false, keep)(b, k.countConnection)
 			mustDo(t, err)
-			client := &http.Client{Transport: &http.Transport{DisableKeepAlives: !keep, DialContext: c.outside().dial}}
-			byPort := nameClient{leave: client.CloseIdleConnections, ask: func(ctx context.Context, _ int) error {
-				return exchange(ctx, client, http.MethodGet, whoamiAt(addr), "", new(identity))
-			}}
-			for _, v := range []nameClient{byName, byPort} {
+			for _, v := range []nameClient{byName, c.byPort(netip.AddrPortFrom(addr, probePort), keep, k.countConnection)} {
 				mustDo(t, v.ask(ctx, 0))
 				k.workers.Go(func() { k.visit(ctx, v, addr.String(), pollEach) })
 			}
@@ -61,6 +85,18 @@ func drainHolder(t *testing.T, c *cluster, holder string) {
 	}
 	k.end()
 	k.noFailures(t, "clients of the drained holder", start)
+}
+
+// byPort returns a client outside the cluster that calls a published port.
+func (c *cluster) byPort(at netip.AddrPort, keep bool, opened func()) nameClient {
+	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+		opened()
+		return c.outside().dial(ctx, network, addr)
+	}
+	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: !keep, DialContext: dial}}
+	return nameClient{leave: client.CloseIdleConnections, ask: func(ctx context.Context, _ int) error {
+		return exchange(ctx, client, http.MethodGet, "http://"+at.String()+"/whoami", "", new(identity))
+	}}
 }
 
 // loseHolder has idle connections and downloads to a task on n1. The service is scaled before the loss, so the
@@ -110,10 +146,6 @@ func loseHolder(t *testing.T, c *cluster, holder string) {
 		})
 		mustDo(t, download.end())
 	}
-}
-
-func whoamiAt(addr netip.Addr) string {
-	return "http://" + netip.AddrPortFrom(addr, probePort).String() + "/whoami"
 }
 
 // moveAddress gives a floating address to a node, as soon as the node can hold it.

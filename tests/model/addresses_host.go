@@ -92,6 +92,7 @@ func (s syscalls) loadAddresses() ([]byte, error) {
 
 func (syscalls) FollowHolder(_, _ netip.Addr) ([]api.OpenFlow, error) { return nil, nil }
 func (syscalls) AdoptFlows(netip.Addr, []api.OpenFlow) error          { return nil }
+func (syscalls) AwaitFlows(netip.Addr, time.Duration) error           { return nil }
 
 // settleAddresses lets the keeper, if there is one, prepare the daemon's end.
 func (d *daemon) settleAddresses(prepare func(*addresses.Keeper, context.Context)) {

@@ -6,8 +6,8 @@ import (
 	"github.com/orch-dev/orch/pkg/api"
 )
 
-// A drained holder hands its addresses over after its tasks have moved. A connection that begins during a handover
-// survives only if both holders choose the same task, and each moving task changes that choice.
+// A drained holder hands its addresses over after its tasks have moved. A flow of UDP that begins during a handover
+// keeps its task only if both holders choose the same task, and each moving task changes that choice.
 const (
 	calmTime   = 500 * time.Millisecond // for all nodes to apply the last change
 	drainLimit = 10 * time.Second       // tasks may be slow, or find no other node

@@ -14,6 +14,7 @@ import (
 type Flows interface {
 	FollowHolder(ctx context.Context, req *api.FollowHolderRequest) (*api.OpenFlows, error)
 	Before(ctx context.Context, addr netip.Addr)
+	Await(addr netip.Addr)
 	After(ctx context.Context, addr netip.Addr)
 }
 
@@ -49,18 +50,23 @@ func (ts *takeovers) follow(out addressholder.Output) {
 	}
 	for _, addr := range out.Claimed {
 		if _, started := ts.of[addr]; !started {
-			ts.start(addr)
+			ts.start(addr, slices.Contains(out.Shared, addr))
 		}
 	}
 }
 
-func (ts *takeovers) start(addr netip.Addr) {
+// start begins a takeover. Without a live holder no connection can begin elsewhere, and those that were lost with it
+// should be reset at once.
+func (ts *takeovers) start(addr netip.Addr, fromLiveHolder bool) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ready, done := context.WithCancel(ctx)
 	again := make(chan struct{}, 1)
 	ts.of[addr] = takeover{ready, again, cancel}
 	ts.busy.Go(func() {
 		ts.flows.Before(ctx, addr)
+		if fromLiveHolder {
+			ts.flows.Await(addr)
+		}
 		done()
 		signal(ts.wake)
 		for ctx.Err() == nil {

@@ -21,6 +21,8 @@ type collections struct {
 
 func (c collections) Before(context.Context, netip.Addr) { c.made <- "before" }
 
+func (c collections) Await(netip.Addr) { c.made <- "await" }
+
 func (c collections) After(ctx context.Context, _ netip.Addr) {
 	select {
 	case <-ctx.Done():
@@ -39,7 +41,7 @@ func TestTakeoverFollowsTheClaim(t *testing.T) {
 			defer ts.end()
 			run := func(d time.Duration, rival addressholder.Claim) (made []string) {
 				for end := time.Now().Add(d); time.Now().Before(end); time.Sleep(tick) {
-					e.Hear("n2", []addressholder.Report{{Addr: addr, Claim: rival, Holder: "n1"}}, time.Now())
+					e.Hear("n2", []addressholder.Report{{Addr: addr, Claim: rival, Holder: "n1", Vacant: rival.Term == 0}}, time.Now())
 					ts.follow(e.Step(addressholder.Input{
 						Now: time.Now(), Addresses: []addressholder.Address{{Addr: addr, Routed: routed}}, Nodes: map[api.NodeID]bool{"n1": true, "n2": true},
 					}))
@@ -56,10 +58,12 @@ func TestTakeoverFollowsTheClaim(t *testing.T) {
 				want   []string
 			}{
 				{"n2 holds", addressholder.Claim{Term: 1}, time.Second, nil},
-				{"n2 hands over", addressholder.Claim{Term: 1, Leaving: true}, 3 * tick, []string{"before"}},
+				{"n2 hands over", addressholder.Claim{Term: 1, Leaving: true}, 3 * tick, []string{"before", "await"}},
 				{"n2 takes the address back", addressholder.Claim{Term: 3}, 9 * tick, nil},
-				{"n2 hands over while n1 lingers", addressholder.Claim{Term: 3, Leaving: true}, 5 * time.Second, []string{"before", "after"}},
+				{"n2 hands over while n1 lingers", addressholder.Claim{Term: 3, Leaving: true}, 5 * time.Second, []string{"before", "await", "after"}},
 				{"n2 ends its claim late", addressholder.Claim{}, 5 * time.Second, []string{"after"}},
+				{"n2 takes the address again", addressholder.Claim{Term: 9}, 5 * time.Second, nil},
+				{"n2 loses the address", addressholder.Claim{}, 5 * time.Second, []string{"before", "after"}},
 			} {
 				if diff := cmp.Diff(step.want, run(step.length, step.rival)); diff != "" {
 					t.Errorf("routed=%v, %s (-want +got):\n%s", routed, step.name, diff)

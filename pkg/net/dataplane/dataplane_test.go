@@ -186,6 +186,7 @@ func TestDataplane(t *testing.T) {
 				{"silent node", testSilentNode},
 				{"floating address", testFloatingAddress},
 				{"floating address: handover", testHandover},
+				{"floating address: connections that begin during a move", testConnectionsDuringMove},
 				{"floating address: stale flow", testStaleFlow},
 				{"floating address: rules", testMoveKeepsRules},
 				{"floating address: task calls", testTaskCallsFloatingAddress},

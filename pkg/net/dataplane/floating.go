@@ -20,17 +20,31 @@ import (
 // sends again, which the receiver of a download never does. So the new holder asks all nodes: each runs
 // FollowHolder, and the holder runs AdoptFlows with their answers.
 
-// mostOpenFlows keeps a node's answer below the limit of a message.
-const mostOpenFlows = 65536
+const (
+	// mostOpenFlows keeps a node's answer below the limit of a message.
+	mostOpenFlows = 65536
+	// mostOpeningFlows keeps a flood of SYNs from slowing that answer down.
+	mostOpeningFlows = 4096
+)
 
 // ServeAddress makes the published ports answer at a floating address for a time, even if the kernel lacks the
 // address. Only packets that the network sends to this node are served.
 func (d *Dataplane) ServeAddress(addr netip.Addr, length time.Duration) error {
+	return markAddress(d.maps[bpf.OrchMapHandovers], addr, length)
+}
+
+// AwaitFlows drops the packets of unknown TCP connections to a floating address for a time, so that no task
+// resets them before AdoptFlows. New connections are served.
+func (d *Dataplane) AwaitFlows(addr netip.Addr, length time.Duration) error {
+	return markAddress(d.maps[bpf.OrchMapTakeovers], addr, length)
+}
+
+// markAddress gives a floating address an entry that ends after a time, and deletes the entries that have ended.
+func markAddress(m *ebpf.Map, addr netip.Addr, length time.Duration) error {
 	now, err := sinceBoot()
 	if err != nil {
 		return err
 	}
-	m := d.maps[bpf.OrchMapHandovers]
 	// A floating address is outside the pool, so its key needs no state, and the caller does not wait for a plan.
 	if err := m.Put(new(state).short(addr), uint64(now+length)); err != nil {
 		return fmt.Errorf("write %s: %w", m, err)
@@ -40,25 +54,29 @@ func (d *Dataplane) ServeAddress(addr netip.Addr, length time.Duration) error {
 }
 
 // FollowHolder sends the replies to the clients of a floating address through holder, an underlay address. It
-// returns the open flows of these clients to this node's tasks, the most recently used first.
+// returns the open flows of these clients to this node's tasks. If there are too many, it prefers the most recently used.
 func (d *Dataplane) FollowHolder(addr, holder netip.Addr) ([]api.OpenFlow, error) {
 	s := d.ends()
 	now, err := d.clock()
 	if s == nil || err != nil {
 		return nil, err
 	}
-	var open []api.OpenFlow
+	var open, opening []api.OpenFlow
 	follow := func(id flowID, k bpf.OrchSessionKey, v *bpf.OrchSession) (changed bool) {
 		// A task or process of the old holder has not come through the network.
 		local := s.openedByTask(*v) || v.Client == v.Dest
 		if id.dest.Addr() != addr || local || isOver(v.Flags) || now.hasEnded(id.proto, v.Flags, v.Seen) {
 			return false
 		}
-		if id.proto == unix.IPPROTO_UDP || v.Flags&bpf.OrchSeenSEEN_ESTABLISHED != 0 {
-			open = append(open, api.OpenFlow{
-				Protocol: protocolOf(id.proto), Client: id.client, Port: id.dest.Port(), Task: addrOf(k.Backend),
-				Idle: time.Duration(idleTicks(now.now, v.Seen)) << 30,
-			})
+		f := api.OpenFlow{
+			Protocol: protocolOf(id.proto), Client: id.client, Port: id.dest.Port(), Task: addrOf(k.Backend),
+			Idle:    time.Duration(idleTicks(now.now, v.Seen)) << 30,
+			Opening: id.proto == unix.IPPROTO_TCP && v.Flags&bpf.OrchSeenSEEN_ESTABLISHED == 0,
+		}
+		if f.Opening {
+			opening = append(opening, f)
+		} else {
+			open = append(open, f)
 		}
 		changed, v.Via = v.Via != be32(holder), be32(holder)
 		return changed
@@ -78,8 +96,13 @@ func (d *Dataplane) FollowHolder(addr, holder netip.Addr) ([]api.OpenFlow, error
 	if be32(holder) != s.node.Underlay {
 		errs = append(errs, d.expireFlows(s, addr))
 	}
-	slices.SortFunc(open, func(a, b api.OpenFlow) int { return cmp.Compare(a.Idle, b.Idle) })
-	return open[:min(len(open), mostOpenFlows)], errors.Join(errs...)
+	return append(mostRecent(open, mostOpenFlows), mostRecent(opening, mostOpeningFlows)...), errors.Join(errs...)
+}
+
+// mostRecent returns at most n flows, the most recently used first.
+func mostRecent(flows []api.OpenFlow, n int) []api.OpenFlow {
+	flows = slices.SortedStableFunc(slices.Values(flows), func(a, b api.OpenFlow) int { return cmp.Compare(a.Idle, b.Idle) })
+	return flows[:min(len(flows), n)]
 }
 
 // expireFlows gives the flows to an address the short timeout of a handshake, because a former holder does not see
@@ -118,7 +141,7 @@ func edit[K comparable, V any](m *ebpf.Map, change func(K, *V) (changed bool)) e
 // skips a flow whose task is not a backend of the port, or that a rule forbids. If a flow occurs twice, also in
 // separate calls, the more recently used one counts.
 func (d *Dataplane) AdoptFlows(addr netip.Addr, flows []api.OpenFlow) error {
-	flows = slices.SortedStableFunc(slices.Values(flows), func(a, b api.OpenFlow) int { return cmp.Compare(a.Idle, b.Idle) })
+	flows = mostRecent(flows, len(flows))
 	_, err := inspect(d, func(v *view) (struct{}, error) { return struct{}{}, v.adopt(addr, flows) })
 	return err
 }
@@ -144,7 +167,7 @@ func (v *view) adopt(addr netip.Addr, flows []api.OpenFlow) error {
 			continue
 		}
 		f := bpf.OrchFlow{Backend: backend, Addr: be32(open.Task), Frontend: frontend.Id, Seen: v.clock.now - ticksOf(open.Idle)}
-		if id.proto == unix.IPPROTO_TCP {
+		if id.proto == unix.IPPROTO_TCP && !open.Opening {
 			f.Flags = bpf.OrchSeenSEEN_ESTABLISHED
 		}
 		key := bpf.OrchFlowKey{

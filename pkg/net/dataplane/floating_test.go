@@ -102,6 +102,54 @@ func testHandover(t *testing.T, c *cluster) {
 	}
 }
 
+// One connection is in its handshake when the new holder asks, and another begins afterwards at the old holder.
+// The new holder's table has another task, as with prefer: local.
+func testConnectionsDuringMove(t *testing.T, c *cluster) {
+	old, next, four := c.nodes[0], c.nodes[2], netip.MustParseAddr("172.31.77.56")
+	for _, addr := range []netip.Addr{four, outer6(four)} {
+		at := netip.AddrPortFrom(addr, publishedPort)
+		await := func(length time.Duration) {
+			t.Helper()
+			if err := next.dp.AwaitFlows(addr, length); err != nil {
+				t.Fatal(err)
+			}
+		}
+		c.apply(c.backends(2)...)
+		release := c.hold(old, addr)
+		c.client.nft(`table inet slow { chain out { type filter hook output priority 0; tcp flags == ack drop; }; }`)
+		opening, err := c.client.dial(at)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer opening.Close()
+		c.takeOver(next, addr)
+		await(time.Hour)
+		c.client.nft("delete table inet slow")
+		late := c.keptConn(at)
+		c.apply(append(draining(c.backends(2)), c.backends(1)...)...)
+		release()
+		release = c.hold(next, addr)
+
+		if answer, err := ask(opening, "who"); err != nil || !strings.HasPrefix(answer, "web2 ") {
+			t.Errorf("the connection to %s that was in its handshake: %q, %v", at, answer, err)
+		}
+		if name, _, err := c.client.who(at); err != nil || name != "web1" {
+			t.Errorf("a new connection to %s: %q, %v", at, name, err)
+		}
+		_, before := next.waits()
+		fmt.Fprintln(late, "who")
+		c.await(func() bool { _, packets := next.waits(); return packets > before }, "no packet to %s waits for its flow", at)
+		c.takeOver(next, addr)
+		late.SetDeadline(time.Now().Add(patience))
+		if answer, err := bufio.NewReader(late).ReadString('\n'); err != nil || !strings.HasPrefix(answer, "web2 ") {
+			t.Errorf("the late connection to %s: %q, %v", at, answer, err)
+		}
+		await(0)
+		release()
+	}
+	c.apply(c.backends(1, 2, 3)...)
+}
+
 // The answers of the nodes arrive in any order. One has a dead connection with the ports of a live one.
 func testStaleFlow(t *testing.T, c *cluster) {
 	holder, addr := c.nodes[0], netip.MustParseAddr("172.31.77.52")

@@ -116,6 +116,7 @@ type Input struct {
 // Output is what the node must do, in this order.
 type Output struct {
 	Claimed []netip.Addr // only their holder may take over open connections
+	Shared  []netip.Addr // claimed, and another node has not ended its claim yet
 	// Contested are claimed addresses that another node may have served until now, or whose connections a node
 	// could not tell. The holder takes their connections over again.
 	Contested []netip.Addr
@@ -217,6 +218,9 @@ func (e *Election) Step(in Input) Output {
 			out.Hold = append(out.Hold, a.Addr)
 		case lingers:
 			out.Lingering = append(out.Lingering, a.Addr)
+		}
+		if s.claim.Term != 0 && len(s.holders()) > 1 {
+			out.Shared = append(out.Shared, a.Addr)
 		}
 		if s.contested() {
 			out.Contested = append(out.Contested, a.Addr)

@@ -25,6 +25,7 @@ var addresses = api.RecordKind[api.FloatingAddress]{Name: network.FloatingKind, 
 type Dataplane interface {
 	FollowHolder(addr, holder netip.Addr) ([]api.OpenFlow, error)
 	AdoptFlows(addr netip.Addr, flows []api.OpenFlow) error
+	AwaitFlows(addr netip.Addr, length time.Duration) error
 }
 
 // Keeper is a node's part in keeping connections.
@@ -74,6 +75,14 @@ func (k *Keeper) FollowHolder(ctx context.Context, req *api.FollowHolderRequest)
 // Before takes over the connections of an address. The new holder calls it before it announces the address:
 // a packet that goes to the wrong task resets its connection.
 func (k *Keeper) Before(ctx context.Context, addr netip.Addr) { k.collect(ctx, addr, beforeLimit) }
+
+// Await keeps the connections that begin at the old holder between Before and the announcement. Their packets go
+// unanswered until After has brought them.
+func (k *Keeper) Await(addr netip.Addr) {
+	if err := k.Dataplane.AwaitFlows(addr, switchTime+beforeLimit); err != nil {
+		k.Log.Warn("cannot wait for the connections that begin during the move; some may be reset", "address", addr, "err", err)
+	}
+}
 
 // After takes over the connections that went through the old holder during the move, and those of nodes that
 // answered too late. It waits until clients have followed the announcement. Ctx must end with the claim.

@@ -29,6 +29,8 @@ func (d oneFlow) AdoptFlows(_ netip.Addr, flows []api.OpenFlow) error {
 	return nil
 }
 
+func (oneFlow) AwaitFlows(netip.Addr, time.Duration) error { return nil }
+
 func must[T any](value T, err error) T {
 	if err != nil {
 		panic(err)

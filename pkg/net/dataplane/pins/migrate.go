@@ -72,6 +72,7 @@ var observed = map[string]func(*transfer) error{
 	bpf.OrchMapUnmarking:     nil, // user space chooses a new secret
 	bpf.OrchMapEntrances:     nil, // not copied: the daemon fills it soon after its start
 	bpf.OrchMapHandovers:     nil, // not copied: its entries last for seconds
+	bpf.OrchMapTakeovers:     nil, // likewise
 	bpf.OrchMapAllowances:    nil, // not copied: its entries last for a tick
 	bpf.OrchMapNeighbours:    nil, // likewise
 	bpf.OrchMapHops:          nil, // a cache of the routing table
