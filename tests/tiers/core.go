@@ -18,9 +18,9 @@ type corePart struct {
 // tiers, so a test joins only in place of another, or while the gate has time to spare.
 var core = slices.Concat(promises, bestValue, wholePackages(
 	"./cmd/orch/internal/contextcmd", "./cmd/orch/internal/remote", "./cmd/orch/internal/upgrade", "./cmd/orch/internal/volumecmd",
-	"./pkg/agent", "./pkg/compose", "./pkg/net/nameserver/dns", "./pkg/docker", "./pkg/frontdoor/httpproxy",
+	"./pkg/agent", "./pkg/compose", "./pkg/net/nameserver/dns", "./pkg/frontdoor/httpproxy",
 	"./pkg/storage/backups", "./pkg/storage/backups/work", "./pkg/agent/fence", "./pkg/net/firewall", "./pkg/net/addresses/floating", "./pkg/docker/freezer",
-	"./pkg/manager/history", "./pkg/lab", "./pkg/storage/mirrors/blockdev", "./pkg/net/nameserver", "./pkg/net/netdev", "./pkg/node", "./pkg/base/priority",
+	"./pkg/manager/history", "./pkg/lab", "./pkg/storage/mirrors/blockdev", "./pkg/net/nameserver", "./pkg/node", "./pkg/base/priority",
 	"./pkg/storage/backups/restic", "./pkg/net/sysctl", "./pkg/base/tree", "./tests/model", "./tests/tiers",
 ))
 
