@@ -99,11 +99,13 @@ func (d *Dataplane) FollowHolder(addr, holder netip.Addr) ([]api.OpenFlow, error
 	return append(mostRecent(open, mostOpenFlows), mostRecent(opening, mostOpeningFlows)...), errors.Join(errs...)
 }
 
-// mostRecent returns at most n flows, the most recently used first.
+// mostRecent sorts flows, and returns the n most recently used.
 func mostRecent(flows []api.OpenFlow, n int) []api.OpenFlow {
-	flows = slices.SortedStableFunc(slices.Values(flows), func(a, b api.OpenFlow) int { return cmp.Compare(a.Idle, b.Idle) })
+	slices.SortFunc(flows, compareIdle)
 	return flows[:min(len(flows), n)]
 }
+
+func compareIdle(a, b api.OpenFlow) int { return cmp.Compare(a.Idle, b.Idle) }
 
 // expireFlows gives the flows to an address the short timeout of a handshake, because a former holder does not see
 // their end. A client's next packet restores the long timeout. The flows of tasks stay with the tasks' node.
@@ -141,7 +143,7 @@ func edit[K comparable, V any](m *ebpf.Map, change func(K, *V) (changed bool)) e
 // skips a flow whose task is not a backend of the port, or that a rule forbids. If a flow occurs twice, also in
 // separate calls, the more recently used one counts.
 func (d *Dataplane) AdoptFlows(addr netip.Addr, flows []api.OpenFlow) error {
-	flows = mostRecent(flows, len(flows))
+	flows = slices.SortedStableFunc(slices.Values(flows), compareIdle)
 	_, err := inspect(d, func(v *view) (struct{}, error) { return struct{}{}, v.adopt(addr, flows) })
 	return err
 }
