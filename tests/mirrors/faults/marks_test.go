@@ -97,6 +97,7 @@ func TestJoinSendsWhatHasChanged(t *testing.T) {
 	w := newWorld(t, options{selfFlush: true, twoMachines: true})
 	first, second := w.sides()
 	first.writeNoise("data", data)
+	w.awaitHealth() // on a busy machine the link may have broken, and the first join would send the rest
 	changeWithout := func(off *machine) func() {
 		return func() {
 			w.whileOff(off, func(primary *machine) { primary.writeNoise("change"+string(off.id), change) })
