@@ -55,8 +55,8 @@ func (ts *takeovers) follow(out addressholder.Output) {
 	}
 }
 
-// start begins a takeover. Without a live holder no connection can begin elsewhere, and those that were lost with it
-// should be reset at once.
+// start begins a takeover. If the old holder is alive, clients still open connections through it, so this node waits
+// to learn them. If it is dead, this node does not wait, and clients hear at once that their connections are lost.
 func (ts *takeovers) start(addr netip.Addr, fromLiveHolder bool) {
 	ctx, cancel := context.WithCancel(context.Background())
 	ready, done := context.WithCancel(ctx)

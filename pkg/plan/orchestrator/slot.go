@@ -95,8 +95,8 @@ func (p *planner) forget(svc *api.Service, wanted, surplus []*slot) {
 
 // forgetKeepingCount deletes the ended tasks that the restart policy does not need. The exits of a deleted task in the
 // current row pass to the next newer task. So a large MaxAttempts keeps more tasks only within a window.
-// A slot remembers only its newest ended tasks: api.KeptTasks of them. If the restart policy has a window, the slot
-// must count the restarts in that time. So it also remembers up to MaxAttempts+1 tasks that ended in the window.
+// forgetKeepingCount forgets a slot's ended tasks, except the newest api.KeptTasks. A restart policy may limit the
+// restarts within a period. To count them, the slot also keeps up to MaxAttempts+1 tasks that ended in that period.
 func (s *slot) forgetKeepingCount(svc *api.Service) {
 	ended, policy := s.ended(), svc.Spec.Restart
 	if len(ended) <= api.KeptTasks {
